@@ -77,25 +77,13 @@ func TestScriptedUserData(t *testing.T) {
 	}
 }
 
-// What systemctl prints of a server that ran kubeadm join, and of one that is at it.
-func TestOverlap(t *testing.T) {
-	runs, err := kubeadmRuns("ExecMainStartTimestamp=\nExecMainExitTimestamp=\n\nExecMainStartTimestamp=Thu 2026-11-26 23:10:09.500000 UTC\nExecMainExitTimestamp=Thu 2026-11-26 23:10:29.500000 UTC\n")
-	if err != nil || len(runs) != 1 || runs[0].ended.Sub(runs[0].began) != 20*time.Second {
-		t.Errorf("%v, %v", runs, err)
-	}
-	if runs, err := kubeadmRuns("ExecMainStartTimestamp=Thu 2026-11-26 23:10:09.500000 UTC\nExecMainExitTimestamp=\n"); err != nil || len(runs) != 0 {
-		t.Errorf("one that runs: %v, %v", runs, err)
-	}
-	if _, err := kubeadmRuns("ExecMainStartTimestamp=yesterday\n"); err == nil {
-		t.Error("yesterday is no time")
-	}
-	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
-	// init, then three joins: two at once, the last while one of them ends.
-	sum, span, most := overlap([]kubeadmRun{{at(0), at(10)}, {at(10), at(30)}, {at(11), at(25)}, {at(25), at(40)}})
-	if sum != 59*time.Second || span != 40*time.Second || most != 2 {
-		t.Errorf("%v in all, within %v, up to %d at once", sum, span, most)
-	}
-	if sum, span, most := overlap(nil); sum != 0 || span != 0 || most != 0 {
-		t.Errorf("of nothing: %v, %v, %d", sum, span, most)
+func TestDraw(t *testing.T) {
+	const s = time.Second
+	var b strings.Builder
+	draw(&b, []way{{"cp1", 2 * s, 3 * s, 6 * s, 8 * s}, {"cp2", 2 * s, 6 * s, 12 * s, 10 * s}, {"w1", 3 * s, 6 * s, 7 * s, 9 * s}}, time.Minute)
+	for _, want := range []string{"* cp1     bb.KKKnn ", "* cp2     bb....KKKKKK ", "  w1      bbb...Knn ", ". answers after 60.0 s"} {
+		if !strings.Contains(b.String(), want) {
+			t.Errorf("expected %q in\n%s", want, b.String())
+		}
 	}
 }

@@ -21,6 +21,9 @@ import (
 // fence measures the vote on light servers: real agents on real systemd, without
 // Kubernetes.
 func (b *bench) fence(ctx context.Context) (results []result, err error) {
+	if b.formations == 0 {
+		return nil, nil
+	}
 	lab, err := faults.New(ctx, faults.Options{Cache: b.cache, Agent: b.agent, Seed: rand.Uint64(), Log: os.Stderr})
 	if err != nil {
 		return nil, err

@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/test/rig"
 	"github.com/mustermetal/muster/test/visit"
 )
@@ -28,11 +31,15 @@ func (b *bench) formation(ctx context.Context) ([]result, error) {
 	var usage []result
 	for pair := range b.pairs {
 		agents, err := b.cluster(ctx, "agents", func(ctx context.Context, r *rig.Rig) error {
-			_, err := r.AddCluster(ctx, b.userdata, rig.Cluster{Name: "bench", Servers: b.controlPlanes + b.workers, ControlPlanes: b.controlPlanes, Services: true})
+			_, err := r.AddCluster(ctx, b.userdata, rig.Cluster{Name: "bench", Servers: b.controlPlanes + b.workers, ControlPlanes: b.controlPlanes, Services: true, PodNetwork: cluster.PodNetworkFlannel})
 			return err
-		}, func(ctx context.Context, r *rig.Rig) (err error) {
-			if err := printOverlap(ctx, r); err != nil || pair > 0 {
+		}, func(ctx context.Context, r *rig.Rig, f formed) error {
+			all, err := ways(ctx, r, f)
+			if err != nil {
 				return err
+			}
+			if draw(os.Stdout, all, f.served); pair > 0 {
+				return nil
 			}
 			if usage, err = b.usage(ctx, r); err != nil {
 				return err
@@ -52,28 +59,32 @@ func (b *bench) formation(ctx context.Context) ([]result, error) {
 		ratios = append(ratios, ratio)
 		fmt.Printf("pair %d of %d: agents %.1f s, script %.1f s, ratio %.2f\n", pair+1, b.pairs, agents.Seconds(), script.Seconds(), ratio)
 	}
-	formed := result{
-		what:  fmt.Sprintf("%d+%d formed by agents / by a script that knows everything, median of %d", b.controlPlanes, b.workers, b.pairs),
+	ratio := result{
+		what:  fmt.Sprintf("%d+%d formed and serving, by agents / by a script that knows everything, median of %d", b.controlPlanes, b.workers, b.pairs),
 		value: median(ratios), budget: 0.8,
 	}
-	return append([]result{formed}, usage...), nil
+	return append([]result{ratio}, usage...), nil
 }
 
-// served makes a Service of type LoadBalancer and visits it. Its pods run by then.
+// served makes another Service before pods that run, and visits it.
 func served(ctx context.Context, r *rig.Rig) ([]result, error) {
-	if err := (visit.Web{}).Run(ctx, r); err != nil {
-		return nil, err
-	}
-	e, err := visit.Service{Name: "web"}.Expose(ctx, r)
+	e, err := visit.Service{Name: "second"}.Expose(ctx, r)
 	return []result{
 		{"Service created -> EXTERNAL-IP", e.Assigned.Seconds(), 2, "s"},
 		{"Service created -> first answer through the router", e.Answered.Seconds(), 5, "s"},
 	}, err
 }
 
-// cluster forms one cluster and returns the time from the first power-on until an
-// API watch has seen the last node become Ready.
-func (b *bench) cluster(ctx context.Context, name string, add, after func(context.Context, *rig.Rig) error) (took time.Duration, err error) {
+// formed is when a cluster got how far.
+type formed struct {
+	start  time.Time            // the first power-on
+	ready  map[string]time.Time // by node
+	served time.Duration
+}
+
+// cluster forms one cluster and returns the time from the first power-on until an API watch has
+// seen the last node become Ready, and a Service has answered through the router.
+func (b *bench) cluster(ctx context.Context, name string, add func(context.Context, *rig.Rig) error, after func(context.Context, *rig.Rig, formed) error) (took time.Duration, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("the cluster of the %s is not formed after %v", name, patience))
 	defer cancel()
 	if err := rig.Destroy(ctx, b.dir, nil); err != nil {
@@ -90,87 +101,105 @@ func (b *bench) cluster(ctx context.Context, name string, add, after func(contex
 	if err := add(ctx, r); err != nil {
 		return 0, err
 	}
-	start := time.Now()
-	group, booting := errgroup.WithContext(ctx)
+	f := formed{start: time.Now(), ready: map[string]time.Time{}}
+	group, forming := errgroup.WithContext(ctx)
 	for _, s := range r.Servers() {
-		group.Go(func() error { return s.Boot(booting) })
+		group.Go(func() error { return s.Boot(forming) })
 	}
-	if err := group.Wait(); err != nil {
-		return 0, err
+	up := make(chan struct{})
+	answers := sync.OnceFunc(func() { close(up) })
+	group.Go(func() error {
+		defer answers()
+		return again(forming, func() error { return watchNodes(forming, r, f.ready, answers) })
+	})
+	group.Go(func() error {
+		<-up
+		if err := again(forming, func() error { return firstService(forming, r, name == "script") }); err != nil {
+			return err
+		}
+		first, err := visit.FirstAnswer(forming, r, netip.AddrPortFrom(firstAddress, visit.Port))
+		f.served = first.At().Sub(f.start)
+		return err
+	})
+	err = group.Wait()
+	took = time.Since(f.start)
+	logs := b.dir + "-" + name + "-logs"
+	if err := errors.Join(err, r.CollectLogs(context.WithoutCancel(ctx), logs)); err != nil {
+		return 0, fmt.Errorf("cluster of the %s: %w; journals are in %s", name, err, logs)
 	}
-	ready, err := b.awaitNodes(ctx, r)
-	if err != nil {
-		logs := b.dir + "-" + name + "-logs"
-		saved := r.CollectLogs(context.WithoutCancel(ctx), logs)
-		return 0, errors.Join(fmt.Errorf("cluster of the %s: %w; journals are in %s", name, err, logs), saved)
-	}
-	took = ready.Sub(start)
-	fmt.Fprintf(os.Stderr, "bench: formed by the %s: %.1f s\n", name, took.Seconds())
+	fmt.Fprintf(os.Stderr, "bench: formed by the %s: %.1f s, served after %.1f s\n", name, took.Seconds(), f.served.Seconds())
 	if after != nil {
-		err = after(ctx, r)
+		err = after(ctx, r, f)
 	}
 	return took, err
 }
 
-// awaitNodes watches the nodes until as many as there are servers are Ready. A
-// watch that breaks, as one does while control planes join, is begun again.
-func (b *bench) awaitNodes(ctx context.Context, r *rig.Rig) (time.Time, error) {
-	ready := map[string]bool{}
+// firstAddress is that of the first Service, on both sides.
+var firstAddress = rig.ServicePool.Addr()
+
+// firstService makes pods and their Service. The script has no load balancer to wait for: the
+// address is written by hand, and the router has a route for it to the last server.
+func firstService(ctx context.Context, r *rig.Rig, byHand bool) error {
+	if err := visit.Create(ctx, r, "web"); err != nil || !byHand {
+		return err
+	}
+	if _, err := r.Kubectl(ctx, "patch", "service", "web", "--subresource=status", "-p", fmt.Sprintf(`{"status": {"loadBalancer": {"ingress": [{"ip": "%s"}]}}}`, firstAddress)); err != nil {
+		return err
+	}
+	servers := r.Servers()
+	_, err := r.ToR().Exec(ctx, "ip", "route", "replace", firstAddress.String(), "via", servers[len(servers)-1].Addr.String())
+	return err
+}
+
+// again repeats what fails, as requests do while control planes join.
+func again(ctx context.Context, try func() error) error {
 	for {
-		at, err := watchNodes(ctx, r, ready, b.controlPlanes+b.workers)
+		err := try()
 		if err == nil {
-			return at, nil
+			return nil
 		}
-		again := time.NewTimer(200 * time.Millisecond)
-		select {
-		case <-ctx.Done():
-			again.Stop()
-			return time.Time{}, errors.Join(context.Cause(ctx), fmt.Errorf("%d of %d nodes are Ready; the last watch: %w", count(ready), b.controlPlanes+b.workers, err))
-		case <-again.C:
+		if over := wait(ctx, 500*time.Millisecond); over != nil {
+			return errors.Join(over, err)
 		}
 	}
 }
 
-func count(ready map[string]bool) (n int) {
-	for _, is := range ready {
-		if is {
-			n++
-		}
-	}
-	return n
-}
-
-func watchNodes(ctx context.Context, r *rig.Rig, ready map[string]bool, want int) (time.Time, error) {
+// watchNodes notes since when each node is Ready, until all are, and tells when the API answers.
+func watchNodes(ctx context.Context, r *rig.Rig, ready map[string]time.Time, answers func()) error {
 	argv, err := r.KubectlCommand("get", "nodes", "--no-headers", "--watch", "--request-timeout=0")
 	if err != nil {
-		return time.Time{}, err
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
-		return time.Time{}, err
+		return err
 	}
 	var said strings.Builder
 	cmd.Stderr = &said
 	if err := cmd.Start(); err != nil {
-		return time.Time{}, err
+		return err
 	}
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
+		answers()
 		// NAME STATUS ROLES AGE VERSION
-		if f := strings.Fields(lines.Text()); len(f) > 1 {
-			ready[f[0]] = f[1] == "Ready"
+		switch f := strings.Fields(lines.Text()); {
+		case len(f) < 2:
+		case f[1] != "Ready":
+			delete(ready, f[0])
+		case ready[f[0]].IsZero():
+			ready[f[0]] = time.Now()
 		}
-		if count(ready) == want {
-			at := time.Now()
+		if len(ready) == len(r.Servers()) {
 			cancel()
 			_ = cmd.Wait() // killed
-			return at, nil
+			return nil
 		}
 	}
-	return time.Time{}, errors.Join(fmt.Errorf("kubectl says %q", strings.TrimSpace(said.String())), lines.Err(), cmd.Wait())
+	return errors.Join(fmt.Errorf("kubectl says %q", strings.TrimSpace(said.String())), lines.Err(), cmd.Wait())
 }
 
 // binary measures the agent as it is shipped, and compressed.

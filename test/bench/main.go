@@ -48,7 +48,7 @@ func run(ctx context.Context) (missed int, err error) {
 	flag.StringVar(&b.agent, "agent", "bin/bootstrap", "the agent")
 	flag.StringVar(&b.userdata, "userdata", "bin/userdata", "the generator")
 	fenceOnly := flag.Bool("fence", false, "measure the fence alone, on light servers")
-	flag.IntVar(&b.formations, "formations", 20, "how many light clusters to form for a median")
+	flag.IntVar(&b.formations, "formations", 20, "how many light clusters to form for a median; 0 leaves the fence out")
 	flag.Parse()
 	if flag.NArg() > 0 || b.pairs < 1 {
 		return 0, fmt.Errorf("arguments %q, %d pairs; expected flags only and at least one pair", flag.Args(), b.pairs)

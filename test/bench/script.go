@@ -16,16 +16,18 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/host"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/podnetwork"
 	"github.com/mustermetal/muster/test/rig"
 )
 
 // The rival: cloud-init runs one shell script on each server, which knows the
 // first control plane, all addresses, a token and the certificate authorities
 // beforehand, decides nothing, and joins everybody at once. The endpoint is the
-// first control plane's own address: no Elastic IP, no BGP, no fence.
+// first control plane's own address: no Elastic IP, no BGP, no fence. It applies the same flannel.
 
 //go:embed script.sh
 var script string
@@ -92,7 +94,7 @@ func (b *bench) addScripted(ctx context.Context, r *rig.Rig) error {
 		if !k.Control {
 			k.Name = fmt.Sprintf("w%d", i-b.controlPlanes+1)
 		}
-		s, err := r.Add(rig.ServerOptions{Name: k.Name})
+		s, err := r.Add(rig.ServerOptions{Name: k.Name, NoPods: true})
 		if err != nil {
 			return err
 		}
@@ -180,6 +182,9 @@ func (k known) userData() ([]byte, error) {
 	act := "join"
 	if k.First {
 		act = "init"
+		add("/root/flannel.yaml", podnetwork.Manifest(cluster.Spec{Kubernetes: cluster.Kubernetes{
+			Endpoint: cluster.Endpoint{Address: k.Endpoint.String()}, PodSubnets: []netip.Prefix{k.Pods}, KubeProxy: map[string]any{"mode": "nftables"},
+		}}, nil))
 	}
 	body, err := yaml.Marshal(map[string]any{
 		"locale": "C.UTF-8", "manage_etc_hosts": "localhost", "write_files": files,

@@ -9,7 +9,9 @@ systemctl daemon-reload
 systemctl enable kubelet.service
 systemctl start containerd.service
 if [ "$1" = init ]; then
-	exec kubeadm init --config /root/kubeadm.yaml --skip-token-print
+	kubeadm init --config /root/kubeadm.yaml --skip-token-print
+	until kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f /root/flannel.yaml; do sleep 1; done
+	exit
 fi
 until [ "$(curl -sk --max-time 1 "https://$2/readyz")" = ok ]; do sleep 0.5; done
 cp -a /etc/kubernetes/pki /root/pki 2>/dev/null || true

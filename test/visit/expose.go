@@ -76,6 +76,11 @@ spec:
   ports: [{port: %d, targetPort: 8080}]
 `
 
+// Create makes the pods and a Service before them, and waits for neither.
+func Create(ctx context.Context, r *rig.Rig, name string) error {
+	return kubectl(ctx, r, "apply", fmt.Sprintf(webPods+"---\n"+service, "", images.WebImage, "0s", name, "Cluster", Port))
+}
+
 // Exposed is how soon a new Service served its first visitor.
 type Exposed struct {
 	Address netip.Addr

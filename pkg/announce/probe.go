@@ -168,12 +168,13 @@ func (p *Prober) Close() {
 }
 
 // Watch probes every 500 ms until ctx ends and reports whether the gate is open,
-// with the last sentence, each time one of the two changes.
+// with the last sentence, each time one of the two changes. The first report waits for a
+// verdict that would shut an open gate too: an agent that restarts finds its address announced.
 func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {
 	defer p.Close()
 	tick := time.NewTicker(probePeriod)
 	defer tick.Stop()
-	var gate Gate
+	gate, inherited := Gate{}, Gate{open: true}
 	first, wasOpen, last := true, false, ""
 	for {
 		verdict, why := p.Probe(ctx)
@@ -181,10 +182,10 @@ func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) 
 			return
 		}
 		open := gate.Next(verdict, time.Now())
-		if first || open != wasOpen || why != last {
+		if sure := inherited.Next(verdict, time.Now()) == open; sure && (first || open != wasOpen || why != last) {
 			report(open, why)
+			first, wasOpen, last = false, open, why
 		}
-		first, wasOpen, last = false, open, why
 		select {
 		case <-ctx.Done():
 			return

@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -79,7 +80,7 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(a.other)
 }
 
-func startAPIServer(t *testing.T, a *apiServer) (url, caFile string) {
+func startAPIServer(t *testing.T, a http.Handler) (url, caFile string) {
 	t.Helper()
 	ca, cert, err := authority(netip.MustParseAddr("127.0.0.1"))
 	if err != nil {
@@ -216,4 +217,21 @@ func TestWatch(t *testing.T) {
 	}
 	cancel()
 	<-done
+}
+
+// One probe that fails withdraws nothing, not even the first of an agent that has restarted.
+func TestWatchForgivesItsFirstProbe(t *testing.T) {
+	var asked atomic.Int32
+	url, ca := startAPIServer(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if asked.Add(1) <= 2 { // with and without etcd
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	NewProber(url, ca).Watch(ctx, func(open bool, why string) {
+		if cancel(); !open {
+			t.Errorf("shut at first: %s", why)
+		}
+	})
 }

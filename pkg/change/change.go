@@ -6,6 +6,7 @@
 package change
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -112,6 +113,7 @@ type differ struct {
 type side struct{ v, shown reflect.Value }
 
 func sideOf(c cluster.Cluster) side {
+	c.Spec.Upkeep.Snapshots, c.Spec.Upkeep.Reboots = c.Spec.Upkeep.Snapshots.WithDefaults(), cmp.Or(c.Spec.Upkeep.Reboots, cluster.RebootsNever)
 	shown := cluster.Shown(c)
 	shown.Secret, shown.AcceptSecret, shown.APIToken = c.Secret, c.AcceptSecret, c.APIToken // text hides them
 	return side{reflect.ValueOf(c), reflect.ValueOf(shown)}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/test/rig"
+	"github.com/mustermetal/muster/test/visit"
 )
 
 // twoFamilies is a Service before CoreDNS's pods with an address of each family that
@@ -28,7 +29,7 @@ spec:
 func TestFamilies(t *testing.T) {
 	long(t, "formations with IPv6")
 	for _, s := range []shape{
-		{controlPlanes: 3, stack: rig.IPv6}, {controlPlanes: 3, workers: 2, stack: rig.DualStack},
+		{controlPlanes: 3, stack: rig.IPv6, services: true, workloads: "all"}, {controlPlanes: 3, workers: 2, stack: rig.DualStack},
 	} {
 		t.Run(s.String(), func(t *testing.T) { testFormation(t, s) })
 	}
@@ -44,6 +45,31 @@ func testFormation(t *testing.T, s shape) {
 	testOneInit(t, c)
 	testListeners(t, c)
 	testFamilies(t, c, s)
+	if s.services {
+		c.servesEachFamily()
+	}
+}
+
+// servesEachFamily: a Service gets an address of each family, which both routers know and at
+// which it answers.
+func (c *formation) servesEachFamily() {
+	c.must(visit.Web{}.Run(c.ctx, c.rig))
+	_, err := visit.Service{Name: "web"}.Expose(c.ctx, c.rig)
+	c.must(err)
+	addresses := strings.Fields(c.kubectl("get", "service", "web", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}"))
+	if len(addresses) != len(c.servers[0].Lines()) {
+		c.t.Errorf("the Service has %v, expected an address of each family", addresses)
+	}
+	for _, text := range addresses {
+		at := netip.MustParseAddr(text)
+		_, err := visit.FirstAnswer(c.ctx, c.rig, netip.AddrPortFrom(at, visit.Port))
+		c.must(err)
+		for router := range rig.Routers {
+			if hops, err := c.rig.ToR().RouterNextHops(c.ctx, router, netip.PrefixFrom(at, at.BitLen())); len(hops) == 0 {
+				c.t.Errorf("router %d has no route to %s (%v)", router, at, err)
+			}
+		}
+	}
 }
 
 // testFamilies looks at a cluster of IPv6 alone, or of both families, from outside and

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/images/oci"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/test/rig"
 )
 
 // testPatchUpgrade upgrades a cluster of one, whose API is away meanwhile. A change by hand is
@@ -114,4 +117,49 @@ func TestUpgradeLosesPower(t *testing.T) {
 	c.awaitVersion(next.Version)
 	testEtcd(t, c, 3)
 	testNextHops(t, c, 3)
+}
+
+// An upgrade waits for a control plane that is off, from the start or in the middle, and for the
+// end of a pause. A server that joins meanwhile has its turn later.
+func TestUpgradeIsInterrupted(t *testing.T) {
+	long(t, "an upgrade of four servers, 15 minutes")
+	next := nextKubernetes(t, images.NextPatch)
+	c := lives(t, shape{controlPlanes: 3})
+	o, cp1, cp2, cp3 := c.operator(), c.servers[0], c.servers[1], c.servers[2]
+	says := func(s *rig.Server, want string) {
+		c.eventually(8*time.Minute, s.Name+" to say "+want, func() error {
+			c.pause(2 * time.Second)
+			list, err := readStatus(c.ctx, s)
+			for _, one := range list {
+				if u := one.Upkeep; one.Name == s.Name {
+					if err = fmt.Errorf("%s %s: %s", u.Kubelet, u.State, u.Detail); strings.Contains(err.Error(), want) {
+						t.Log(s.Name, err)
+						return nil
+					}
+				}
+			}
+			return cmp.Or(err, errors.New("it has no name yet"))
+		})
+	}
+	const waits = images.KubernetesVersion + " waiting: "
+	c.must(cp3.PowerOff(c.ctx))
+	o.order(next)
+	says(cp1, waits+"cp3 does not answer")
+	c.must(cp3.Boot(c.ctx))
+	says(cp1, " running: ")
+
+	o.file.Spec.Upkeep.Paused = true
+	o.save()
+	says(cp1, next.Version+" : ")
+	says(cp2, waits+"upkeep is paused")
+	c.addWorker("w1")
+	says(c.servers[3], waits+"upkeep is paused")
+
+	c.must(cp3.PowerLoss(c.ctx))
+	o.file.Spec.Upkeep.Paused = false
+	o.save()
+	says(cp2, waits+"cp3 does not answer")
+	c.must(cp3.Boot(c.ctx))
+	c.awaitVersion(next.Version)
+	testEtcd(t, c, 3)
 }

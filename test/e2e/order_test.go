@@ -165,3 +165,18 @@ func (c *formation) contains(text string, wants ...string) {
 		c.t.Errorf("expected %q in\n%s", missing, text)
 	}
 }
+
+// awaitSays waits until bootstrap status on a server has all these texts.
+func (c *formation) awaitSays(s *rig.Server, limit time.Duration, wants ...string) {
+	c.t.Helper()
+	began := time.Now()
+	c.eventually(limit, fmt.Sprintf("%s to say %q", s.Name, wants), func() error {
+		out, err := s.Exec(c.ctx, "bootstrap", "status")
+		if err == nil && slices.ContainsFunc(wants, func(want string) bool { return !strings.Contains(out, want) }) {
+			c.pause(time.Second)
+			err = errors.New(out)
+		}
+		return err
+	})
+	c.t.Logf("%s said %q after %s", s.Name, wants, time.Since(began).Round(100*time.Millisecond))
+}

@@ -30,6 +30,8 @@ func testServices(t *testing.T, c *formation, carriers ...*rig.Server) {
 	c.must(visit.Web{}.Run(c.ctx, c.rig))
 	web := c.expose(visit.Service{Name: "web"}, carriers...)
 	t.Run("nothing else answers at its address", func(t *testing.T) { testOnlyItsPort(t, c, web) })
+	t.Run("a kubelet cannot take an address", func(t *testing.T) { testKubeletMayNotAssign(t, c, carriers[len(carriers)-1]) })
+	c.t = t
 	local := c.expose(visit.Service{Name: "local", Local: true}, carriers...)
 	t.Run("policy Local follows readiness", func(t *testing.T) { testFollowsReadiness(t, c, local, carriers) })
 	c.t = t
@@ -166,6 +168,7 @@ func TestServices(t *testing.T) {
 	web := c.expose(visit.Service{Name: "web"}, all...)
 	local := c.expose(visit.Service{Name: "local", Local: true}, planes[2], worker)
 	t.Run("a pod is deleted", func(t *testing.T) { testPodDeleted(t, c, local, planes[2], worker) })
+	t.Run("source ranges", func(t *testing.T) { testSourceRanges(t, c, web) })
 	t.Run("agents and kube-proxy start again", func(t *testing.T) { testNoUpdates(t, c) })
 	t.Run("a speaker is killed", func(t *testing.T) { testSpeakerKilled(t, c, web, worker) })
 	t.Run("an API server is killed", func(t *testing.T) { testServicesWithoutAPI(t, c, web, planes[:1], 5*time.Second) })
@@ -173,6 +176,8 @@ func TestServices(t *testing.T) {
 	t.Run("a server falls silent", func(t *testing.T) { testSilentServer(t, c, local, planes[2], worker) })
 	t.Run("a worker reboots", func(t *testing.T) { testWorkerReboots(t, c, local, planes[2], worker) })
 	t.Run("a label takes a server out", func(t *testing.T) { testExcluded(t, c, web, worker) })
+	t.Run("a rolling update", func(t *testing.T) { testRollingUpdate(t, c, local, planes[2], worker) })
+	t.Run("the routers filter an address", func(t *testing.T) { testFiltered(t, c, web, local, planes[2], worker) })
 	t.Run("a worker leaves", func(t *testing.T) { testWorkerLeaves(t, c, local, planes[2], worker) })
 }
 

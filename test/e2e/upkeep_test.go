@@ -62,47 +62,11 @@ func TestUpkeep(t *testing.T) {
 	c := lives(t, shape{controlPlanes: 3, workers: 1})
 	o := c.operator()
 	t.Run("snapshots", func(t *testing.T) { testSnapshots(t, o) })
+	t.Run("damaged snapshots", func(t *testing.T) { testDamagedSnapshots(t, c) })
+	t.Run("S3", func(t *testing.T) { testS3(t, o) })
 	t.Run("etcd loses its data", func(t *testing.T) { testEtcdLosesData(t, c, c.first(), true) })
 	t.Run("a new Elastic IP, and new CAs", func(t *testing.T) { testNewCertificates(t, o) })
 	t.Run("reboots", func(t *testing.T) { testReboots(t, o) })
-}
-
-// testSnapshots: they come by themselves, lie on three servers, and disturb no writer.
-func testSnapshots(t *testing.T, o *operator) {
-	o.t = t
-	var before, after struct{ RaftTerm string }
-	write := func(n int) (slowest time.Duration) {
-		for range n {
-			began := time.Now()
-			askEtcd(t, o.formation, o.servers[0], &struct{}{}, "kv/put", `{"key": "bG9hZA==", "value": "`+strings.Repeat("A", 32<<10)+`"}`)
-			slowest = max(slowest, time.Since(began))
-		}
-		return slowest
-	}
-	usual, slowest, seen := write(100), time.Duration(0), map[string]bool{}
-	askEtcd(t, o.formation, o.servers[0], &before, "maintenance/status", "{}")
-	o.file.Spec.Upkeep.Snapshots = cluster.Snapshots{Every: time.Minute, Keep: 2}
-	o.save()
-	worker := o.servers[3]
-	o.awaitUpkeep(6*time.Minute, "three snapshots on the worker", func(s member.Status) bool {
-		if one := s.Snapshots.Newest; s.Name == worker.Name && one.SHA256 != "" {
-			seen[one.SHA256] = true
-		}
-		slowest = max(slowest, write(2))
-		return len(seen) >= 3
-	})
-	askEtcd(t, o.formation, o.servers[0], &after, "maintenance/status", "{}")
-	if t.Logf("slowest write: %s without snapshots, %s with them", usual, slowest); before != after || slowest > usual+2*time.Second {
-		t.Errorf("too slow, or etcd elected: terms %v and %v", before, after)
-	}
-	o.eventually(30*time.Second, "two snapshots, each on three servers", func() error {
-		if list := o.sh(worker, "bootstrap snapshot --list"); strings.Count(list, "\n") != 3 || strings.Count(list, "cp1, cp2, w1\n") != 2 {
-			return fmt.Errorf("there are\n%s", list)
-		}
-		return nil
-	})
-	o.contains(o.sh(worker, "bootstrap status"), "last test restore")
-	o.file.Spec.Upkeep.Snapshots = cluster.Snapshots{}
 }
 
 // testEtcdLosesData: no client ever sees an empty cluster, and the member joins anew.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/test/faults/fabric"
 	"github.com/mustermetal/muster/test/rig"
 	"github.com/mustermetal/muster/test/visit"
@@ -96,4 +97,62 @@ func testSilentServer(t *testing.T, c *formation, at netip.Prefix, stays, s *rig
 	}
 	c.awaitRoute(at, time.Minute, s.Name+" to announce again", stays, s)
 	c.awaitReady(2 * time.Minute)
+}
+
+// testKubeletMayNotAssign: the certificate by which agents follow Services gives no address.
+func testKubeletMayNotAssign(t *testing.T, c *formation, s *rig.Server) {
+	c.t = t
+	const kubectl = "! kubectl --kubeconfig " + layout.KubeletConf + " 2>&1 "
+	c.contains(c.sh(s, kubectl+`patch service web --subresource=status -p '{"status": {"loadBalancer": {"ingress": []}}}'`), "Forbidden")
+	c.contains(c.sh(s, kubectl+"create --raw /apis/networking.k8s.io/v1/ipaddresses -f /dev/null"), "Forbidden")
+}
+
+// testSourceRanges: a visitor is served once loadBalancerSourceRanges has the address.
+func testSourceRanges(t *testing.T, c *formation, at netip.Prefix) {
+	c.t = t
+	v := c.visit(at)
+	defer v.Stop()
+	for _, step := range []struct {
+		allowed netip.Addr
+		failed  int // of the last 20
+	}{{visitor.Next(), 20}, {visitor, 0}} {
+		c.kubectl("patch", "service", "web", "-p", fmt.Sprintf(`{"spec": {"loadBalancerSourceRanges": ["%s/32"]}}`, step.allowed))
+		c.eventually(30*time.Second, fmt.Sprint("only ", step.allowed, " to be served"), func() error {
+			if a := v.Answers(); len(a) < 20 || len(a[len(a)-20:].Failed()) != step.failed {
+				return fmt.Errorf("%s", a)
+			}
+			return nil
+		})
+	}
+}
+
+// testRollingUpdate replaces pods that take 30 s to end, with policy Local.
+func testRollingUpdate(t *testing.T, c *formation, at netip.Prefix, carriers ...*rig.Server) {
+	c.t = t
+	roll := func(end time.Duration) {
+		c.must(visit.Web{On: "web=here", End: end}.Run(c.ctx, c.rig))
+		c.awaitRoute(at, 2*time.Minute, "the new pods to be announced", carriers...)
+	}
+	roll(30 * time.Second)
+	v := c.visit(at)
+	defer v.Stop()
+	c.awaitVisits(v, 10)
+	roll(5 * time.Second)
+	answers := v.Stop()
+	if t.Log(answers); answers.Gap() > time.Second {
+		t.Errorf("no answer for %s", answers.Gap())
+	}
+}
+
+// testFiltered: an address that the routers do not take costs no other its route.
+func testFiltered(t *testing.T, c *formation, refused, other netip.Prefix, carriers ...*rig.Server) {
+	c.t = t
+	c.must(c.rig.ToR().Refuse(c.ctx, refused))
+	c.awaitHops(30*time.Second, "the Elastic IP", c.servers[:3]...)
+	c.awaitRoute(other, 30*time.Second, "the other Service", carriers...)
+	c.awaitRoute(refused, time.Second, "the filter to hold")
+	v := c.visit(other)
+	defer v.Stop()
+	c.awaitVisits(v, 10)
+	c.contains(c.sh(carriers[0], "bootstrap status"), "announced from 4 servers") // which is all that they know
 }

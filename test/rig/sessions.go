@@ -1,8 +1,11 @@
 package rig
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"net/netip"
+	"os"
 	"strings"
 
 	"github.com/mustermetal/muster/test/rig/machine"
@@ -41,4 +44,20 @@ func sessions(out string) []string {
 		}
 	}
 	return all
+}
+
+// Refuse has both routers filter an IPv4 range from now on.
+func (t ToR) Refuse(ctx context.Context, p netip.Prefix) error {
+	conf, err := os.ReadFile(t.rig.torFile("bird.conf"))
+	if err != nil {
+		return err
+	}
+	conf = bytes.ReplaceAll(conf, []byte("master4; import all"), fmt.Appendf(nil, "master4; import where net !~ %s", p))
+	if err := os.WriteFile(t.rig.torFile("bird.conf"), conf, 0o600); err != nil {
+		return err
+	}
+	if _, err = machine.Output(ctx, "birdc", "-s", t.rig.torFile("bird.ctl"), "configure"); err == nil {
+		_, err = machine.Output(ctx, "birdc", "-s", t.rig.torFile("bird.ctl"), "restart", `"tor*"`)
+	}
+	return err
 }

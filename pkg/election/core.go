@@ -153,6 +153,8 @@ func (c Core) Step(e Event) (Core, []Effect) {
 		s.evidence, s.check = e.What, true
 	case InitDone:
 		s.seal(e)
+	case Recovered:
+		s.recovered(e.State)
 	case Closed:
 		s.close()
 	case Lower, Supersede, Approve:

@@ -96,3 +96,6 @@ func (c Config) isElector(hw string) bool {
 	_, found := slices.BinarySearch(c.Electors, hw)
 	return found
 }
+
+// Votes says whether a server with this configuration is one of the N.
+func (c Config) Votes(hw string) bool { return !c.Joining && c.isElector(hw) }

@@ -59,6 +59,10 @@ type InitDone struct{ Endpoint string }
 // Closed says that a second etcd member of the sealed cluster votes.
 type Closed struct{}
 
+// Recovered has the state of a control plane, from a snapshot that an operator opened. A server
+// without memory believes its decree.
+type Recovered struct{ State State }
+
 // Evidence says that the server carries traces of a cluster (etcd data,
 // kubelet.conf, static manifests). Without a decree in the state it never votes.
 type Evidence struct{ What string }
@@ -70,6 +74,7 @@ func (Candidate) event() {}
 func (Received) event()  {}
 func (Timer) event()     {}
 func (InitDone) event()  {}
+func (Recovered) event() {}
 func (Closed) event()    {}
 func (Evidence) event()  {}
 

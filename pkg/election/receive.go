@@ -223,6 +223,13 @@ func (s *step) adoptClaim(caHash string) {
 	s.settleSealed(sealed)
 }
 
+func (s *step) recovered(from State) {
+	if s.started && s.state.known() == 0 && from.SpecID == s.state.SpecID && from.IsSealed() {
+		s.claims = []claim{{sealed: from.Sealed, decided: from.Decided()}}
+		s.adoptClaim(from.Sealed.CAHash)
+	}
+}
+
 func (s *step) settleSealed(sealed Sealed) {
 	s.state.Sealed, s.claims, s.dirty, s.check = sealed, nil, true, true
 }

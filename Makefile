@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-fence check-kubeadm e2e crash-table faults image demo demo-down shell bench bench-gossip lint lab go root sysroot
+.PHONY: help build install dist test fuzz check-fence check-kubeadm e2e crash-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -30,8 +30,9 @@ build: go sysroot ## build bin/userdata and bin/bootstrap
 	$(DQLITE)
 	# grpcnotrace: GoBGP's gRPC otherwise links html/template, whose use of reflection
 	# keeps 4 MB of methods that nobody calls. nethttpomithttp2: 0.5 MB; the agent
-	# asks and answers in HTTP/1.1, which mirrors and API servers all speak.
-	go build -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
+	# asks and answers in HTTP/1.1, which mirrors and API servers all speak. -l: inlining
+	# outside the standard library costs a tenth of the size, and the agent mostly waits.
+	go build -gcflags=all=-l -gcflags=std= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
 install: ## install both programs, manual pages and completions that make build made: PREFIX=/usr/local DESTDIR=
 	DESTDIR="$(DESTDIR)" PREFIX="$(or $(PREFIX),/usr/local)" images/install.sh bin
@@ -80,7 +81,7 @@ fuzz: go ## fuzz what comes from outside and from disk, side by side
 	exit $$failed
 
 check-fence: go ## search every schedule of the fence, the large cases too
-	$(PURE) go test -count=1 -v -timeout 4h -run 'TestFence|TestChecker|TestReductions|TestTally|TestLearned' ./pkg/election/ -deep | grep --line-buffered -v '^=== RUN'
+	$(PURE) go test -count=1 -v -timeout 4h -run 'TestFence|TestChecker|TestReductions|TestTally|TestSimulationRestore|TestLearned' ./pkg/election/ -deep | grep --line-buffered -v '^=== RUN'
 
 check-kubeadm: go ## show what is rendered for kubeadm to that of the next Kubernetes too (cold: it compiles it, 4 minutes)
 	version=$$($(PURE) go -C images/components/kubernetes-next list -m -f '{{.Version}}' k8s.io/kubernetes)
@@ -122,6 +123,9 @@ demo: root build ## form 3 control planes and 2 workers and leave them running
 
 demo-down: root ## stop the demo and remove its traces
 	$(PURE) go run ./test/demo --down
+
+disaster: root ## take the power from two control planes of the demo, and say what to type; again: give it back
+	$(PURE) go run ./test/demo --disaster
 
 shell: root ## open a shell on a server of the demo: make shell NAME=cp1
 	if [ -z "$(NAME)" ]; then

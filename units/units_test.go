@@ -55,7 +55,7 @@ func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 	want := []string{
 		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitUpgrade, layout.UnitDrive,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
-		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore,
+		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
 	}
 	for _, n := range want {
 		if have[n] == "" {

@@ -42,6 +42,7 @@ var announceCommand = cli.Command{
 			signal.Notify(hangup, syscall.SIGHUP)
 			defer signal.Stop(hangup)
 			go forward(ctx, hangup, reload)
+			frugal()
 			return machine.Announce(ctx, *config, *socket, reload, newLog(s.Err, *debug))
 		}
 	},

@@ -37,7 +37,8 @@ func serveLocal(ctx context.Context, path string, server *bootstrap.Server, read
 func localHandler(server *bootstrap.Server) http.Handler {
 	mux := http.NewServeMux()
 	handleRead(mux, "servers", func(ctx context.Context) (serverList, error) {
-		return serverList{Version: statusVersion, Servers: server.Servers(ctx)}, nil
+		servers, causes := server.Diagnose(ctx)
+		return serverList{Version: statusVersion, Causes: causes, Servers: servers}, nil
 	})
 	handleAgent(mux, server)
 	handlePeers(mux, server)
@@ -47,6 +48,7 @@ func localHandler(server *bootstrap.Server) http.Handler {
 	handleApply(mux, server)
 	handleEncryption(mux, server)
 	handleSnapshots(mux, server)
+	handleRestore(mux, server)
 	handleAct(mux, rotateCA, func(ctx context.Context, yes bool, _ struct{}) ([]string, error) { return server.RenewCAs(ctx, yes) })
 	return mux
 }

@@ -25,9 +25,9 @@ func program() cli.Program {
 	return cli.Program{
 		Name: "bootstrap", Width: 10, Values: flagValues,
 		Commands: []cli.Command{
-			agentCommand, statusCommand, peersCommand, metadataCommand, driveCommand, applyCommand, snapshotCommand, quorumCommand,
+			agentCommand, statusCommand, peersCommand, metadataCommand, driveCommand, applyCommand, snapshotCommand, restoreCommand, recoverCommand, quorumCommand,
 			supersedeCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand,
-			fenceCommand, announceCommand, directoryCommand, upgradeCommand, netCommand, bakeCommand, versionCommand,
+			fenceCommand, announceCommand, directoryCommand, upgradeCommand, etcdDataCommand, netCommand, bakeCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Help: completionHelp}, program),
 		},
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/diagnosis"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -30,11 +31,17 @@ Exit codes: 0 done, 69 the agent does not answer (see journalctl -u muster), 77 
 
 // serverList is what status -o json prints. Version 1 (docs/formats.md).
 type serverList struct {
-	Version int             `json:"version"`
-	Servers []member.Status `json:"servers"`
+	Version int               `json:"version"`
+	Causes  []diagnosis.Cause `json:"causes,omitempty"`
+	Servers []member.Status   `json:"servers"`
 }
 
-var statusCommand = view("status", "show the progress of every server, and what it waits for", statusHelp, readStatus, func(w io.Writer, list serverList) error { return writeTable(w, list.Servers) })
+var statusCommand = view("status", "show the progress of every server, and what it waits for", statusHelp, readStatus, func(w io.Writer, list serverList) error {
+	for _, c := range list.Causes {
+		fmt.Fprintln(sentences{w}, "PROBLEM:", oneLine(c.Text))
+	}
+	return writeTable(w, list.Servers)
+})
 
 // view is a command that prints what the agent tells on its socket.
 func view[T any](name, summary, help string, read func(ctx context.Context, socket string) (T, error), table func(io.Writer, T) error) cli.Command {

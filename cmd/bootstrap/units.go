@@ -5,6 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"net/http"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -44,6 +46,7 @@ var agentCommand = cli.Command{
 				return err
 			}
 			log := newLog(s.Err, *debug)
+			frugal()
 			hands, err := machine.Open(ctx, machine.OpenRevisions(c, layout.Spec), log)
 			if err != nil {
 				return err
@@ -85,6 +88,7 @@ var directoryCommand = cli.Command{
 		socket := set.String("socket", layout.DirectorySock, "the `path` of the socket for the agent")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			files.Cluster = func() (cluster.Cluster, error) { return readCluster(*config) }
+			frugal()
 			return machine.RunDirectory(ctx, files, *socket, newLog(s.Err, false))
 		}
 	},
@@ -156,6 +160,10 @@ var fenceCommand = cli.Command{
 				}
 				err = machine.AddInitTraces(ctx, c, &traces)
 			}
+			if err == nil && check == "check-kubelet" {
+				c, _ := readCluster(*config) // a fault in it keeps no node down
+				err = machine.AddRestoreTraces(ctx, c, &traces)
+			}
 			if err != nil {
 				return cli.Exit(cli.Config, err)
 			}
@@ -217,4 +225,11 @@ func askAgent(ctx context.Context, socket string) (sum string, ready bool, err e
 		err = sameVersion("agent", a.Version, agentVersion)
 	}
 	return a.SHA256, a.Ready, err
+}
+
+// frugal is for the processes that run for years and mostly wait. More threads only wake each
+// other, and Go's smallest heap is three times what they hold.
+func frugal() {
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(50)
 }

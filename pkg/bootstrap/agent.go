@@ -71,11 +71,12 @@ type Self struct {
 
 // Fabric is what connects this server with the others.
 type Fabric struct {
-	Gossip Gossip
-	Search Search
-	Calls  Calls
-	Trust  Trust
-	State  StateStore
+	Gossip  Gossip
+	Search  Search
+	Calls   Calls
+	Trust   Trust
+	State   StateStore
+	Restore RestoreVote
 	// GoStands leaves the mark that the units' checks look for: this GO was
 	// confirmed in this boot.
 	GoStands func(epoch uint64) error
@@ -120,14 +121,14 @@ func New(m Machine) *Agent {
 	host := &hostPreparation{session: s, host: m.Host, done: make(chan struct{})}
 	clocks := &clocks{session: s, own: m.Clock}
 	fitness := &fitnessWatch{session: s, host: host, clocks: clocks, again: make(chan struct{}, 1)}
-	directory := &ownDirectory{session: s, db: m.Directory, authority: m.Authority}
+	directory := &ownDirectory{session: s, db: m.Directory, authority: m.Authority, news: make(chan struct{}, 1)}
 	registration := &registration{session: s, journal: m.Journal, directory: directory}
 	announcer := &announcer{session: s, speaker: m.Speaker, pods: m.Kubernetes, wake: make(chan struct{}, 1), heard: lastHeard{}}
 	ips := &elasticIPs{session: s, network: m.Network, speaker: m.Speaker, announcer: announcer, health: m.Health, pods: m.Kubernetes}
 	leaving := &leaving{session: s, journal: m.Journal, kubeadm: m.Kubernetes, directory: directory, registration: registration, ips: ips, ordered: make(chan struct{})}
 	leaving.order = sync.OnceFunc(func() { close(leaving.ordered) })
 	removals := &removals{session: s, directory: directory, kubernetes: m.Kubernetes, absences: absences}
-	status := &statusServer{session: s, network: m.Network, kubeadm: m.Kubernetes, directory: directory, known: known, surplus: surplus}
+	status := &statusServer{session: s, network: m.Network, kubeadm: m.Kubernetes, directory: directory, known: known, surplus: surplus, absences: absences, hands: m.Upkeep}
 	announcer.servers = status.Servers
 	exchange := &agentExchange{session: s, program: m.Program, servers: status.Servers, heard: lastHeard{}}
 	certificates := &certificateKeeper{session: s, certificates: m.Certificates, cas: m.Kubernetes, names: m.Kubernetes, revisions: m.Revisions, clocks: clocks,
@@ -164,6 +165,7 @@ func New(m Machine) *Agent {
 		scaleDown:    &scaleDown{session: s, journal: m.Journal, known: known, directory: directory, leaving: leaving},
 	}
 	addUpkeep(a)
+	addRestore(a)
 	return a
 }
 
@@ -175,7 +177,6 @@ func addUpkeep(a *Agent) {
 	server.snapshotKeeper = &snapshotKeeper{session: s, store: hands.Snapshots, etcd: hands.Etcd, server: server.upkeepServer, rows: server.knownRows}
 	server.caRenewal = &caRenewal{session: s, cas: hands.CAs, directory: server.ownDirectory, server: server.upkeepServer}
 	a.node.version = &joinVersion{session: s, programs: hands.Programs, upgrades: hands.Upgrades, members: server.members}
-	a.etcdRepair = &etcdRepair{session: s, etcd: hands.Etcd, kubeadm: a.Kubernetes, turn: turn}
 	a.upkeeper = &upkeeper{
 		session: s, turns: hands.Turns, status: status, kubernetes: a.Kubernetes, server: server.upkeepServer,
 		planeTurn: turn, ips: a.elasticIPs, members: server.members, heard: lastHeard{}, touched: map[string]bool{},
@@ -185,6 +186,20 @@ func addUpkeep(a *Agent) {
 			&reboot{session: s, status: status, system: hands.System},
 		},
 	}
+}
+
+// addRestore adds the parts that bring etcd back, one member or all.
+func addRestore(a *Agent) {
+	s, hands, server := a.session, a.Upkeep, a.server
+	server.roster = &roster{session: s, directory: server.ownDirectory, rows: server.knownRows}
+	server.lives = &lives{
+		session: s, hands: hands.Restorer, etcd: hands.Etcd, journal: a.Journal, kubernetes: a.Kubernetes, encryption: a.Encryption,
+		directory: server.ownDirectory, registration: a.registration, node: a.node, ordered: make(chan struct{}, 1),
+		rebuilder: &rebuilder{session: s, hands: hands.Restorer, journal: a.Journal, kubernetes: a.Kubernetes, revisions: a.Revisions,
+			directory: server.ownDirectory, registration: a.registration, node: a.node},
+	}
+	a.etcdRepair = &etcdRepair{session: s, etcd: hands.Etcd, hands: hands.Restorer, kubeadm: a.Kubernetes, turn: a.certificates.turn, held: func() bool { return server.holds() || server.roster.problem.Load() != nil }}
+	a.elasticIPs.differs = a.etcdRepair.differsNow
 }
 
 // silent tells nobody.

@@ -78,6 +78,8 @@ func (a *announcer) keep(ctx context.Context, controlPlane bool) {
 		pause := speakerLook
 		if old {
 			pause = speakerTurn
+		} else if s := a.board.read(); !news && s.Phase == member.Ready && !slices.ContainsFunc(s.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" }) {
+			pause = lastPause // nothing is expected
 		}
 		select {
 		case <-ctx.Done():

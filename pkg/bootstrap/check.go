@@ -30,6 +30,10 @@ type Traces struct {
 	WasSealed bool
 	// EtcdLost says that this control plane has lost the data of its etcd.
 	EtcdLost bool
+	// Stopped says that its etcd is stopped for an order to restore, RestoredBy who has restored
+	// etcd since this server's data was written.
+	Stopped    bool
+	RestoredBy string
 	// OtherCA says that the endpoint answers TLS with a certificate of another CA.
 	OtherCA  bool
 	Endpoint string
@@ -165,10 +169,17 @@ func CheckStart(t Traces) error {
 	return nil
 }
 
-// CheckKubelet is CheckStart, and keeps an etcd down that would start as an empty cluster.
+// CheckKubelet is CheckStart, and keeps an etcd down that would start as a second cluster.
 func CheckKubelet(t Traces) error {
-	if err := CheckStart(t); err != nil || !t.EtcdLost {
+	switch err := CheckStart(t); {
+	case err != nil:
 		return err
+	case t.Stopped:
+		return errors.New("etcd is stopped for an order to restore it: the kubelet stays down until that is decided or has ended; bootstrap status shows how far it is")
+	case t.RestoredBy != "":
+		return fmt.Errorf("%s has restored etcd, and the data here is from before: the kubelet stays down until the agent has replaced it; bootstrap status shows how far that is", t.RestoredBy)
+	case !t.EtcdLost:
+		return nil
 	}
 	return errors.New("/var/lib/etcd is empty on this control plane, and etcd could start as a second cluster: the kubelet stays down until the agent has made it a new member; bootstrap status shows how far that is")
 }

@@ -135,7 +135,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 			s.flags.Joining = spec.Spec.Join.CA != ""
 			w.mu.Unlock()
 			w.gossip()
-			return Fabric{Gossip: s, Search: noSearch{}, Calls: fakeCalls{w, s}, Trust: s, State: s,
+			return Fabric{Gossip: s, Search: noSearch{}, Calls: fakeCalls{w, s}, Trust: s, State: s, Restore: fakeRestore{fakeUpkeep{s}},
 				GoStands: func(epoch uint64) error {
 					w.mu.Lock()
 					defer w.mu.Unlock()
@@ -157,7 +157,8 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 // watchStatus asks a server for the status of all from its first moment on, as
 // a person does.
 func (w *world) watchStatus(ctx context.Context, s *Server) error {
-	for sleep(ctx, max(w.watchEvery, 500*time.Millisecond)) == nil {
+	// Ever less often: all asking all is most of what these tests cost.
+	for pause := 500 * time.Millisecond; sleep(ctx, max(w.watchEvery, pause)) == nil; pause += pause / 4 {
 		s.Servers(ctx)
 		if err := s.Alive(); err != nil {
 			return err

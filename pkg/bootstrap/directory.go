@@ -15,6 +15,7 @@ type ownDirectory struct {
 	*session
 	db        Directory
 	authority Authority
+	news      chan struct{} // of another generation
 
 	answers    atomic.Bool
 	generation atomic.Uint64          // the highest that this server heard of
@@ -36,10 +37,18 @@ func (o *ownDirectory) open() (Directory, error) {
 func (o *ownDirectory) heard(generation uint64) {
 	for {
 		known := o.generation.Load()
-		if generation <= known || o.generation.CompareAndSwap(known, generation) {
+		if generation <= known {
 			return
 		}
+		if o.generation.CompareAndSwap(known, generation) {
+			wake(o.news)
+		}
 	}
+}
+
+// serves says that the directory answers here, in that generation or a later one.
+func (o *ownDirectory) serves(generation uint64) bool {
+	return o.running.Load() >= generation && o.answers.Load()
 }
 
 // stands says whether the directory of this server is the one that the Lease

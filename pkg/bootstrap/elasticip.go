@@ -30,8 +30,9 @@ type elasticIPs struct {
 	announcer  *announcer
 	health     Health
 	pods       StaticPods
-	aside      atomic.Bool    // they are withdrawn for upkeep, healthy or not
-	announcers sync.WaitGroup // what holds them, and what announces on this server
+	differs    func(context.Context) bool // its etcd has other data than the majority
+	aside      atomic.Bool                // they are withdrawn for upkeep, healthy or not
+	announcers sync.WaitGroup             // what holds them, and what announces on this server
 }
 
 // hold keeps the EIP rule: the address is on lo only while this server's own API server is
@@ -56,6 +57,13 @@ func (e *elasticIPs) hold(ctx context.Context) {
 		e.log.Info("API server", "healthy", healthy)
 		if !healthy {
 			healthy, watched = e.insistOnDrop(ctx, prefixes, health)
+			continue
+		}
+		if e.differs(ctx) {
+			select {
+			case healthy, watched = <-health:
+			case <-time.After(lastPause):
+			}
 			continue
 		}
 		warned = e.warnOfFilter(prefixes, warned)

@@ -3,26 +3,52 @@ package bootstrap
 import (
 	"context"
 	"fmt"
+	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// etcdRepair has a control plane whose etcd has lost its data join etcd anew.
+// etcdRepair has a control plane whose etcd has lost its data, or has other data than the
+// majority, join etcd anew.
 type etcdRepair struct {
 	*session
 	etcd    EtcdData
 	kubeadm Kubeadm
+	hands   Restorer
 	turn    *planeTurn
+	held    func() bool // by a restore
+	suspect atomic.Bool
 }
+
+// How often the data is compared with that of the others: whose it is, and all its keys.
+const (
+	etcdLookEvery    = 30 * time.Second
+	etcdCompareEvery = time.Hour
+)
 
 // watch runs beside the start of the node, whose kubelet waits for it.
 func (r *etcdRepair) watch(ctx context.Context, d election.Decree) error {
+	looked, compared := time.Now(), time.Time{}
 	for sleep(ctx, 2*time.Second) == nil {
-		if !hasNode(r.kubeadm) || !r.etcd.Lost() {
+		if !hasNode(r.kubeadm) || r.held() {
 			r.tell(nil)
+			continue
+		}
+		if !r.etcd.Lost() {
+			var err error
+			if suspect := r.suspect.Swap(false); suspect || time.Since(looked) >= etcdLookEvery {
+				deep := suspect || time.Since(compared) >= etcdCompareEvery
+				if looked = time.Now(); deep {
+					compared = looked
+				}
+				err = r.discard(ctx, deep)
+			}
+			r.tell(err)
 			continue
 		}
 		err := r.etcd.Hold()
@@ -34,10 +60,45 @@ func (r *etcdRepair) watch(ctx context.Context, d election.Decree) error {
 	return nil
 }
 
+func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
+	var others []netip.Addr
+	for _, p := range Informants(r.fabric.Restore.Members(), nil, r.self.Inst, false) {
+		others = append(others, p.Address)
+	}
+	return r.etcd.Differs(ctx, r.self.Node.Private, others, deep)
+}
+
+// differsNow is asked before the Elastic IP is announced, and holds that up for a moment only.
+func (r *etcdRepair) differsNow(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askEach)
+	defer cancel()
+	differs := r.connected.Load() && hasNode(r.kubeadm) && r.differs(ctx, true) != ""
+	if differs {
+		r.suspect.Store(true)
+	}
+	return differs
+}
+
+// discard moves data aside that is found twice to be of no use. An upgrade has its own way back.
+func (r *etcdRepair) discard(ctx context.Context, deep bool) error {
+	why := r.differs(ctx, deep)
+	if why == "" || r.board.read().Upkeep.State == member.UpkeepRunning && r.board.read().Upkeep.Task == member.TaskUpgrade || r.differs(ctx, deep) == "" {
+		return nil
+	}
+	name := "discarded-" + r.now().UTC().Format("20060102T150405Z")
+	r.tell(fmt.Errorf("%s; it is moved to %s/%s", why, layout.EtcdData, name))
+	return retry(ctx, func(ctx context.Context) error {
+		if r.held() {
+			return nil
+		}
+		return r.hands.SetAside(ctx, name)
+	}, r.tell)
+}
+
 // rejoin keeps the turn while it catches up: who joins next would remove a learner.
 func (r *etcdRepair) rejoin(ctx context.Context, d election.Decree) error {
 	return retry(ctx, func(ctx context.Context) error {
-		if !r.etcd.Lost() { // a person has restored it
+		if !r.etcd.Lost() || r.held() { // it is restored
 			return nil
 		}
 		return r.askControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error { return r.etcd.Rejoin(ctx, r.self.Node, p.Address) })

@@ -130,8 +130,11 @@ func (k *directoryKeeper) watchLease(ctx context.Context, d election.Decree, run
 	var last plan.LeaseStep
 	recorded := false
 	for pause := firstLookEvery; ; {
-		if err := sleep(ctx, pause); err != nil {
-			return run, err
+		select {
+		case <-ctx.Done():
+			return run, ctx.Err()
+		case <-k.directory.news:
+		case <-time.After(pause):
 		}
 		if g := k.directory.generation.Load(); g > run.Generation {
 			run.Generation, run.Make = g, false

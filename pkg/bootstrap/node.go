@@ -86,8 +86,13 @@ func (n *nodeWatch) notReady(ctx context.Context, problem error) string {
 			}
 		}
 	}
+	if problem != nil {
+		return waitsForAPI
+	}
 	return "Kubernetes to call this node Ready; kubectl describe node " + n.self.Node.Name + " says why it does not"
 }
+
+const waitsForAPI = `the Kubernetes API to answer; see docs/runbook.md, "kubectl gets no answer"`
 
 // deletedFor is how long Kubernetes must say, without a break, that this server's node
 // is not there before it is made again: a node may be deleted to be written anew.

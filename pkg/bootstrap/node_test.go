@@ -131,7 +131,7 @@ func TestStatusSaysWhomEtcdMisses(t *testing.T) {
 		w.powerOff("cp2")
 		unreachable := errors.New("the API server answered 500: etcdserver: request timed out")
 		a := w.named("cp1").agent()
-		if got := a.nodeWatch.notReady(t.Context(), unreachable); !strings.HasPrefix(got, "Kubernetes to call this node Ready; kubectl") {
+		if got := a.nodeWatch.notReady(t.Context(), unreachable); got != waitsForAPI {
 			t.Errorf("with two of three: %s", got)
 		}
 		w.powerOff("cp3")

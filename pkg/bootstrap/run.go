@@ -81,6 +81,8 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background(a.voter.watchPeers)
 	background(a.exchange.keep)
 	background(a.scaleDown.watch)
+	background(a.server.roster.keep)
+	background(a.server.lives.follow)
 	if !a.joining() {
 		background(a.fitness.watch)
 	}
@@ -159,7 +161,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 
 // becomeNode returns when this server has made the cluster, or joined it.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if d.Phase == election.PhaseSealed && !hasNode(a.Kubernetes) {
+	if _, restores := a.server.rebuilder.pending(); d.Phase == election.PhaseSealed && !hasNode(a.Kubernetes) && !restores {
 		// An exchange of the agent needs its unit, which preparation installs.
 		if err := a.host.await(ctx); err != nil {
 			return err
@@ -181,7 +183,7 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	if d.Mine {
 		work.Go(func() error { return a.node.rememberSealed(ctx) })
 		err = a.node.lead(ctx, d)
-	} else {
+	} else if err = a.server.rebuilder.build(ctx); err == nil {
 		err = a.node.joinControlPlane(ctx, work, d)
 	}
 	if err == nil {

@@ -29,6 +29,7 @@ type Server struct {
 	*upkeepServer
 	*snapshotKeeper
 	*caRenewal
+	*lives
 }
 
 // roleServer makes other servers members: their certificate of the agent CA, and their row

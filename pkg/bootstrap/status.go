@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/diagnosis"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -20,16 +22,21 @@ import (
 type statusServer struct {
 	*session
 	network   Network
-	kubeadm   Kubeadm
+	kubeadm   Kubernetes
 	directory *ownDirectory
 	known     *specWatch
 	surplus   *surplus
+	absences  *absences
+	roster    *roster
+	hands     Upkeep
 	origin    atomic.Pointer[string] // what is to be said of this instance's beginning
 }
 
 // Status is what this server says of itself.
-func (s *statusServer) Status(context.Context) member.Status {
+func (s *statusServer) Status(ctx context.Context) member.Status {
+	health := s.health(ctx)
 	status := s.board.read()
+	status.Health = health
 	status.Time = s.now()
 	status.Spec, _ = s.known.read()
 	if found, err := s.network.Addresses(); err == nil {
@@ -49,8 +56,10 @@ func (s *statusServer) Status(context.Context) member.Status {
 		texts = append(texts, s.searchProblems()...)
 		texts = append(texts, s.eligibleProblems(status)...)
 	}
-	if lost := s.directory.lost.Load(); lost != nil {
-		texts = append(texts, *lost)
+	for _, text := range []*string{s.directory.lost.Load(), s.roster.problem.Load()} {
+		if text != nil {
+			texts = append(texts, *text)
+		}
 	}
 	for _, text := range []string{agentProblem(status.Agent), s.known.problem()} {
 		if text != "" {
@@ -67,6 +76,20 @@ func (s *statusServer) Status(context.Context) member.Status {
 		status.Problem += text
 	}
 	return status
+}
+
+// health is looked at when somebody asks, and costs an idle server nothing.
+func (s *statusServer) health(ctx context.Context) *member.Health {
+	if !s.connected.Load() {
+		return nil
+	}
+	h := &member.Health{Directory: s.directory.answers.Load(), FullDisk: s.hands.System.FullDisk()}
+	if own := s.board.read(); own.Role == member.ControlPlane && hasNode(s.kubeadm) {
+		ctx, cancel := context.WithTimeout(ctx, askEach/4) // who asks must not take this server for silent
+		defer cancel()
+		h.Etcd = &s.hands.Etcd.Ask(ctx, own.Address)[0]
+	}
+	return h
 }
 
 // Settled says that the cluster is formed as far as this server knows, so that
@@ -88,14 +111,55 @@ func (s *statusServer) Alive() error {
 // Servers is the status of every server that this one knows of, by name: those
 // that answer, those in sight that do not, and those only the directory knows.
 func (s *statusServer) Servers(ctx context.Context) []member.Status {
+	all, _ := s.list(ctx)
+	return all
+}
+
+// Diagnose is Servers, and what is wrong. Without etcd no server is ready, whatever Kubernetes
+// told it last.
+func (s *statusServer) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Cause) {
+	all, listed := s.list(ctx)
+	if !s.Settled() && s.board.read().Restore == "" {
+		return all, nil // each wait has its own sentence
+	}
+	causes := diagnosis.Of(all, listed || s.board.read().Role == member.NoRole)
+	down := slices.ContainsFunc(causes, func(c diagnosis.Cause) bool {
+		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !s.reachesAPI(ctx)
+	})
+	for i, one := range all {
+		if one.Phase == member.Ready && !one.Time.IsZero() && (down || one.Restore != "") {
+			all[i].Phase, all[i].Since = member.Waiting, time.Time{}
+		}
+	}
+	return all, causes
+}
+
+// reachesAPI tells control planes that are off from those whose agents are.
+func (s *statusServer) reachesAPI(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, askEach)
+	defer cancel()
+	_, err := s.kubeadm.NodeState(ctx, s.board.read().Name)
+	return err == nil
+}
+
+// list goes by the members on this disk where the directory has not listed them.
+func (s *statusServer) list(ctx context.Context) (out []member.Status, listed bool) {
 	own := s.Status(ctx)
-	out := []member.Status{own}
-	if !s.connected.Load() {
-		return out
+	if out = []member.Status{own}; !s.connected.Load() {
+		return out, false
 	}
 	seen := map[string]bool{own.Inst: true}
+	asked := make(chan []answer, 1)
+	go func() { asked <- s.askAll(ctx) }()
 	rows := s.knownRows(ctx)
-	for _, one := range s.askAll(ctx) {
+	if listed = len(rows) > 0; !listed {
+		for _, m := range s.fabric.Restore.Members() {
+			if !m.Removed {
+				rows = append(rows, member.Member{Inst: m.Inst, HW: m.HW, Name: m.Name, Address: m.Address, Role: m.Role})
+			}
+		}
+	}
+	for _, one := range <-asked {
 		if seen[one.peer.Inst] {
 			continue
 		}
@@ -107,20 +171,28 @@ func (s *statusServer) Servers(ctx context.Context) []member.Status {
 	}
 	for _, row := range rows {
 		if !seen[row.Inst] {
-			out = append(out, member.Status{Member: row, Problem: fmt.Sprintf(
-				"not in sight; it was last in phase %s: is it powered on, and does its network reach %s?", row.Phase, own.Address)})
+			out = append(out, s.outOfSight(row, own.Address))
 		}
 	}
 	lagging(out)
 	slices.SortFunc(out, func(x, y member.Status) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Inst, y.Inst))
 	})
-	if own.Decree.State == string(election.PhaseSealed) && len(rows) > 0 && !s.joining() {
+	if own.Decree.State == string(election.PhaseSealed) && listed && !s.joining() {
 		inSight := s.fabric.Gossip.Peers()
 		out = append(out, missing(s.cluster.Spec, out, inSight)...)
 		out = append(out, lacking(s.cluster.Spec, rows, inSight)...)
 	}
-	return out
+	return out, listed
+}
+
+func (s *statusServer) outOfSight(row member.Member, from netip.Addr) member.Status {
+	text := "not in sight"
+	if row.Phase != "" {
+		text += "; it was last in phase " + string(row.Phase)
+	}
+	silent, _ := s.absences.of(row.Inst, s.now())
+	return member.Status{Member: row, SilentSince: s.now().Add(-silent), Problem: fmt.Sprintf("%s: is it powered on, and does its network reach %s?", text, from)}
 }
 
 // missing is a line for the expected servers that nobody knows in a cluster that
@@ -185,6 +257,7 @@ func unanswered(one answer, rows []member.Member) member.Status {
 			status.Member = row
 		}
 	}
+	status.SilentSince = one.asked
 	status.Problem = "in sight but does not answer: " + one.err.Error()
 	return status
 }

@@ -158,6 +158,7 @@ func TestElasticIPs(t *testing.T) {
 		problem    string
 	}{
 		{"healthy", []bool{true}, 0, add, ""},
+		{"healthy, with other data than the majority", []bool{true}, 0, nil, ""},
 		{"ill from the start", []bool{false}, 0, []string{"lo []", "withhold " + ip + " false"}, ""},
 		{"ill and well again", []bool{true, false, true}, 0,
 			slices.Concat(add, drop, []string{"withhold " + ip + " false"}, add), ""},
@@ -175,6 +176,7 @@ func TestElasticIPs(t *testing.T) {
 			s.health = make(chan bool)
 			a := quiet(Machine{Cluster: w.cluster, Network: n, Speaker: n, Health: s})
 			a.self.Device = s.device
+			a.elasticIPs.differs = func(context.Context) bool { return tt.want == nil }
 			ctx, stop := context.WithCancel(t.Context())
 			done := make(chan struct{})
 			go func() { defer close(done); a.elasticIPs.hold(ctx) }()

@@ -19,6 +19,7 @@ type Upkeep struct {
 	CAs       CARenewal
 	Etcd      EtcdData
 	Snapshots Snapshots
+	Restorer  Restorer
 }
 
 // Turn is this server's turn for a task; empty when it has none.
@@ -61,6 +62,7 @@ type Upgrades interface {
 type System interface {
 	Boot() string         // names this boot
 	RebootReason() string // "" when it needs none
+	FullDisk() string     // a path, "" when there is room
 	Reboot(ctx context.Context) error
 }
 
@@ -76,6 +78,10 @@ type CARenewal interface {
 // EtcdData is the member of etcd on this server.
 type EtcdData interface {
 	Leads(ctx context.Context) bool
+	// Ask is what the members at some addresses say of themselves.
+	Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus
+	// Differs says why its data is certainly not that of the others; deep compares all keys.
+	Differs(ctx context.Context, own netip.Addr, others []netip.Addr, deep bool) string
 	// Lost says that its data is gone. Hold keeps it from starting then, and Rejoin, called
 	// until it succeeds, makes it a new member.
 	Lost() bool

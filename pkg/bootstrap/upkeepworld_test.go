@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -26,6 +27,9 @@ type upkept struct {
 	cordoned         bool
 	ca               string // the certificates: when they end
 	leads, etcdLost  bool
+	differs          string
+	vote             election.RestoreState
+	members          []member.Record
 	divergent        []string
 	snapshots        []member.Snapshot
 }
@@ -35,7 +39,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: fakeSnapshots{f}}
+	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: fakeSnapshots{f}, Restorer: fakeRestore{f}}
 }
 
 func (f fakeUpkeep) get() upkept {

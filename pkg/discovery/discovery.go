@@ -211,7 +211,10 @@ const (
 
 // ask asks every address that was found and is not in sight.
 func (s *Search) ask(ctx context.Context) {
-	for sleep(ctx, jitter(time.Second)) {
+	for pause := time.Second; sleep(ctx, jitter(pause)); {
+		if pause = time.Second; s.settled() && len(s.gossip.InSight()) > 1 {
+			pause = askEvery
+		}
 		var asking sync.WaitGroup
 		turns := make(chan struct{}, askAtOnce)
 		for _, a := range s.dueAddresses() {

@@ -67,6 +67,15 @@ type Keys struct {
 // New makes the first key of a cluster that forms.
 func New() Keys { return Keys{list: []Key{newKey(1)}} }
 
+// With also decrypts what others do.
+func (k Keys) With(others Keys) Keys {
+	if k.None() {
+		return others
+	}
+	k.list = slices.Concat(k.list, slices.DeleteFunc(slices.Clone(others.list), func(o Key) bool { return k.Reads(o.name) }))
+	return k
+}
+
 // Add adds a new key, which only decrypts.
 func (k Keys) Add() Keys {
 	number := 0

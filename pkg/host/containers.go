@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,6 +48,55 @@ func (c Containers) End(ctx context.Context, name string) error {
 	return err
 }
 
+// Halt returns when it has ended. It is killed after grace.
+func (c Containers) Halt(ctx context.Context, name string, grace time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, 45*time.Second)
+	defer cancel()
+	look := time.NewTicker(time.Second)
+	defer look.Stop()
+	for began := time.Now(); ; <-look.C {
+		id, err := c.running(ctx, name)
+		if err != nil {
+			return fmt.Errorf("ending %s: %w", name, err)
+		}
+		if id == "" {
+			return nil
+		}
+		signal := "SIGTERM"
+		if time.Since(began) >= grace {
+			signal = "SIGKILL"
+		}
+		_, _ = c.ctr(ctx, "tasks", "kill", "--signal", signal, id) // the next look shows
+	}
+}
+
+// Etcdutl runs that program of etcd's image, without a network. It sees a database as /etcd.db.
+func (c Containers) Etcdutl(ctx context.Context, image, database string, args ...string) ([]byte, error) {
+	const name = "muster-restore"
+	if has, err := c.ctr(ctx, "images", "list", "--quiet"); err == nil && !slices.Contains(strings.Fields(string(has)), image) {
+		if err := c.pull(ctx, image); err != nil {
+			return nil, err
+		}
+	}
+	for _, left := range [][]string{{"tasks", "delete", "--force", name}, {"containers", "delete", name}} {
+		_, _ = c.ctr(ctx, left...) // by a run that was cut off
+	}
+	return c.ctr(ctx, append([]string{"run", "--rm", "--mount", "type=bind,options=rbind:ro,dst=/etcd.db,src=" + database,
+		"--mount", "type=bind,options=rbind:rw,dst=" + layout.EtcdData + ",src=" + layout.EtcdData, image, name, "etcdutl"}, args...)...)
+}
+
+// pull asks the kubelet's side of containerd, which knows passwords of registries, too; an
+// image of the server need not have crictl.
+func (c Containers) pull(ctx context.Context, image string) error {
+	crictl, socket := c.Prefix.Bin()+"/crictl", "unix://"+filepath.Join(c.Root, layout.Containerd)
+	if _, err := os.Stat(filepath.Join(c.Root, crictl)); err == nil {
+		_, err := c.Run(ctx, crictl, "--runtime-endpoint", socket, "--image-endpoint", socket, "pull", image)
+		return err
+	}
+	_, err := c.ctr(ctx, "images", "pull", "--hosts-dir", registries, image)
+	return err
+}
+
 // running is the id of the container that runs; the kubelet keeps an ended one beside it.
 func (c Containers) running(ctx context.Context, name string) (string, error) {
 	of := fmt.Sprintf(`labels."io.kubernetes.pod.namespace"==kube-system,labels."io.kubernetes.container.name"==%s,labels."io.cri-containerd.kind"==container`, name)
@@ -70,7 +120,7 @@ func (c Containers) running(ctx context.Context, name string) (string, error) {
 func (c Containers) ctr(ctx context.Context, args ...string) ([]byte, error) {
 	out, err := c.Run(ctx, c.Prefix.Bin()+"/ctr", append([]string{"--address", filepath.Join(c.Root, layout.Containerd), "--namespace", "k8s.io"}, args...)...)
 	if err != nil {
-		return nil, fmt.Errorf("asking containerd for the static pods: %w", err)
+		return nil, fmt.Errorf("asking containerd: %w", err)
 	}
 	return out, nil
 }

@@ -174,7 +174,7 @@ func (v Versions) fetchImages(ctx context.Context, u plan.Upgrade) error {
 		return err
 	}
 	for _, image := range missing {
-		if err := v.pull(ctx, image); err != nil {
+		if err := (Containers{v.Prefix, v.Run, v.Root}).pull(ctx, image); err != nil {
 			return fmt.Errorf("%s cannot be pulled; with an archive of it in spec.artifacts.images no registry is needed: %w", image, err)
 		}
 		v.Log.Info("pulled", "image", image)
@@ -186,18 +186,6 @@ func (v Versions) fetchImages(ctx context.Context, u plan.Upgrade) error {
 func onlyControlPlane(image string) bool {
 	name, _, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
 	return slices.Contains([]string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"}, name)
-}
-
-// pull asks the kubelet's side of containerd, which knows passwords of registries, too; an
-// image of the server need not have crictl.
-func (v Versions) pull(ctx context.Context, image string) error {
-	if crictl := v.Prefix.Bin() + "/crictl"; v.exists(crictl) {
-		socket := "unix://" + v.path(layout.Containerd)
-		_, err := v.Run(ctx, crictl, "--runtime-endpoint", socket, "--image-endpoint", socket, "pull", image)
-		return err
-	}
-	_, err := v.Run(ctx, v.Prefix.Bin()+"/ctr", "--address", v.path(layout.Containerd), "--namespace", "k8s.io", "images", "pull", "--hosts-dir", registries, image)
-	return err
 }
 
 // Take implements bootstrap.Programs.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -23,9 +22,10 @@ const etcdVolume = " path: " + layout.EtcdData + "\n"
 
 // EtcdEmpty says whether a control plane has no log of etcd, where kubeadm keeps it.
 func EtcdEmpty(root string) bool {
-	if _, err := os.Stat(filepath.Join(root, layout.EtcdData, "member/wal")); !errors.Is(err, fs.ErrNotExist) {
-		return false
-	}
+	return !exists(filepath.Join(root, etcdMemberDir, "wal")) && etcdInPlace(root)
+}
+
+func etcdInPlace(root string) bool {
 	manifest, _ := os.ReadFile(filepath.Join(root, etcdManifest)) // without one it names no directory
 	data, _ := argumentOf(manifest, "data-dir")
 	log, _ := argumentOf(manifest, "wal-dir")
@@ -123,8 +123,7 @@ func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n pl
 		if err := k.Journal.Start(StepEtcdRejoin); err != nil {
 			return err
 		}
-		peer := "https://" + netip.AddrPortFrom(n.Private, etcdClientPort+1).String()
-		if err := g.ask(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{peer}, "isLearner": true}, nil); err != nil {
+		if err := g.ask(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{etcdPeer(n.Private)}, "isLearner": true}, nil); err != nil {
 			return err
 		}
 	}

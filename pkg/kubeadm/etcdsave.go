@@ -20,11 +20,14 @@ type EtcdData struct{ Kubeadm *Kubeadm }
 // etcdStatus is what a member says of itself, with or without a leader.
 type etcdStatus struct {
 	Header struct {
+		Cluster  string `json:"cluster_id"`
 		Member   string `json:"member_id"`
 		Revision int64  `json:"revision,string"`
 	}
 	Version, Leader string
-	DBSize          int64 `json:"dbSize,string"`
+	Errors          []string
+	Index           uint64 `json:"raftAppliedIndex,string"`
+	DBSize          int64  `json:"dbSize,string"`
 }
 
 func (e EtcdData) status(ctx context.Context) (g etcdGateway, s etcdStatus, err error) {
@@ -60,14 +63,15 @@ type etcdHash struct {
 	Compacted string `json:"compact_revision"`
 }
 
+func (g etcdGateway) hash(ctx context.Context, revision int64) (h etcdHash, err error) {
+	err = g.ask(ctx, "/v3/maintenance/hashkv", map[string]string{"revision": strconv.FormatInt(revision, 10)}, &h)
+	return h, err
+}
+
 // divergent names the members whose data differs from this one's, which must be that of most.
 // Those that do not answer, lag, or have compacted elsewhere say nothing.
 func (g etcdGateway) divergent(ctx context.Context, revision int64) (differ []string, err error) {
-	hash := func(base string) (h etcdHash, err error) {
-		err = etcdGateway{g.client, base}.ask(ctx, "/v3/maintenance/hashkv", map[string]string{"revision": strconv.FormatInt(revision, 10)}, &h)
-		return h, err
-	}
-	own, err := hash(g.base)
+	own, err := g.hash(ctx, revision)
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +81,7 @@ func (g etcdGateway) divergent(ctx context.Context, revision int64) (differ []st
 		if len(m.ClientURLs) == 0 {
 			continue
 		}
-		switch h, err := hash(m.ClientURLs[0]); {
+		switch h, err := (etcdGateway{g.client, m.ClientURLs[0]}).hash(ctx, revision); {
 		case err != nil || h.Compacted != own.Compacted:
 		case h == own:
 			agree++

@@ -29,6 +29,11 @@ const (
 	Versions  = "/var/lib/muster/kubernetes"   // VERSION/kubeadm, kubectl and kubelet, as ordered
 	Turn      = "/var/lib/muster/turn.json"    // this server's turn for an upgrade or a reboot
 	Snapshots = "/var/lib/muster/snapshots"    // of etcd, encrypted
+	Members   = "/var/lib/muster/members.json" // as the directory last listed them
+	// RestoreVote is this server's vote on restores of etcd, and RestoreWork holds the snapshot
+	// for one in plain, by its sha256.
+	RestoreVote = "/var/lib/muster/restore.json"
+	RestoreWork = "/var/lib/muster/restore"
 	// SnapshotWork holds one in plain, while it is saved or tested.
 	SnapshotWork = Snapshots + "/work"
 	// KubernetesUpgrade is the last upgrade of Kubernetes on this server.
@@ -45,6 +50,8 @@ const (
 	ResetConfig    = "/run/muster/kubeadm-reset.yaml" // its presence permits one kubeadm reset
 	CertsConfig    = "/run/muster/kubeadm-certs.yaml"
 	UpgradeConfig  = "/run/muster/kubeadm-upgrade.yaml"
+	RestoreConfig  = "/run/muster/kubeadm-restore.yaml"
+	EtcdOrder      = "/run/muster/etcd-data.json"      // what muster-restore.service does
 	UpgradeEnv     = "/run/muster/kubeadm-upgrade.env" // which kubeadm does what
 	RenewServing   = "/run/muster/renew-serving"       // its presence has the kubelet make its serving certificate anew
 	KubeletStaged  = "/run/muster/kubelet"             // files that kubelet.service moves to KubeletData, where the agent cannot write
@@ -88,6 +95,8 @@ const (
 	UnitDrive          = "muster-drive.service"
 	UnitReboot         = "muster-reboot.service"
 	UnitTestRestore    = "muster-test-restore.service"
+	UnitRestore        = "muster-restore.service"
+	UnitKubeadmRestore = "kubeadm-restore.service"
 	UnitAnnounce       = "muster-announce.service"
 	UnitKubeadmInit    = "kubeadm-init.service"
 	UnitKubeadmUpgrade = "kubeadm-upgrade.service"

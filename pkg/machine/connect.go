@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 	"net/netip"
 
 	"golang.org/x/sync/errgroup"
@@ -22,7 +23,7 @@ import (
 // connect opens what needs to know who this server is: keys, which it keeps in
 // the directory pki, gossip, and both ports.
 // revoked is the file of the instances that it refuses, have what it can give.
-func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artefacts, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*trust, bootstrap.Fabric, error) {
+func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artefacts, restores restoreServer, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*trust, bootstrap.Fabric, error) {
 	var none bootstrap.Fabric
 	spec := c.Spec
 	keys, accept, err := deriveKeys(c)
@@ -57,29 +58,22 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 		}
 		return sealedPeers(self.Inst, seen.Peers())
 	})
+	restores.self, restores.gossip = self, seen
+	restores.calls = calls{enrolment: rpc.NewClient(spec.Ports.Enrolment, t.enrolment.ClientConfig, identify), Client: called, enrolled: t.Enrolled}
+	voter := restores.voter(spec, log)
+	knocks := rpc.WithRestore(rpc.EnrolmentHandler(server, identify), identify, voter.Answer)
+	knocks.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, identify)) // encrypted, for a new server
 	run := func(ctx context.Context) error {
 		work, ctx := errgroup.WithContext(ctx)
+		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.enrolment.ServerConfig(), knocks, log) })
 		work.Go(func() error {
-			return rpc.Serve(ctx, enrolment, t.enrolment.ServerConfig(), rpc.EnrolmentHandler(server, identify), log)
-		})
-		work.Go(func() error {
-			return rpc.Serve(ctx, agents, refused.list.Track(t.agentServer()), have.handler(server, refused.identify), log)
+			return rpc.Serve(ctx, agents, refused.list.Track(t.agentServer()), rpc.WithRestore(have.handler(server, refused.identify), refused.identify, voter.Answer), log)
 		})
 		work.Go(func() error { return seen.run(ctx) })
 		work.Go(func() error { return refused.watch(ctx, called.Forget) })
 		return work.Wait()
 	}
-	return t, bootstrap.Fabric{
-		Gossip: seen,
-		Search: seen.search,
-		Trust:  t,
-		Calls: calls{
-			enrolment: rpc.NewClient(spec.Ports.Enrolment, t.enrolment.ClientConfig, identify),
-			Client:    called,
-			enrolled:  t.Enrolled,
-		},
-		Run: run,
-	}, nil
+	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Calls: restores.calls, Restore: voter, Run: run}, nil
 }
 
 // deriveKeys are the keys of the secret, and of the other one while it changes.
@@ -141,4 +135,15 @@ func (c calls) Status(ctx context.Context, p agent.Peer) (member.Status, error) 
 		}
 	}
 	return c.enrolment.Status(ctx, p)
+}
+
+// Restore falls back too, unless the server cannot be reached at all.
+func (c calls) Restore(ctx context.Context, p agent.Peer, message []byte) ([]byte, error) {
+	if c.enrolled() {
+		var failed *net.OpError
+		if reply, err := c.Client.Restore(ctx, p, message); err == nil || errors.As(err, &failed) && failed.Op == "dial" {
+			return reply, err
+		}
+	}
+	return c.enrolment.Restore(ctx, p, message)
 }

@@ -54,7 +54,7 @@ func final(err error) error {
 // newCertificates are Kubernetes' own on this server.
 func newCertificates(units *systemd.Manager) *kubeadm.Certificates {
 	return &kubeadm.Certificates{
-		Version: kubeadmVersion, Units: units, Containers: host.Containers{Prefix: ownPrefix(), Run: host.Run, Root: "/"},
+		Version: kubeadmVersion, Units: units, Containers: containers(),
 		Write: durable.WriteFile, Flush: durable.Flush, Root: "/",
 	}
 }

@@ -5,7 +5,7 @@ package machine
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"log/slog"
 	"os"
 	"time"
@@ -17,6 +17,7 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/events"
 	"github.com/mustermetal/muster/pkg/firewall"
+	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -26,13 +27,8 @@ import (
 func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.Machine, error) {
 	c := revised.now
 	var none bootstrap.Machine
-	for _, dir := range []string{layout.State, layout.Run} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return none, fmt.Errorf("making %s: %w", dir, err)
-		}
-	}
-	if err := os.RemoveAll(layout.SnapshotWork); err != nil { // left by a power loss
-		log.Warn("removing an unencrypted snapshot", "error", err)
+	if err := errors.Join(os.MkdirAll(layout.State, 0o700), os.MkdirAll(layout.Run, 0o700)); err != nil {
+		return none, err
 	}
 	boot, err := readBoot()
 	if err != nil {
@@ -53,6 +49,11 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	have := newArtefacts(c, log)
 	host, certificates := newHost(c, units, have.Store, log), newCertificates(units)
 	id := &settler{cluster: c, boot: boot, root: "/", hardware: readHardware, forget: journal.Forget, log: log}
+	saved := newSnapshots(k.Kubeadm, have)
+	restores := restoreServer{restorer: newRestorer(k.Kubeadm), EtcdData: kubeadm.EtcdData{Kubeadm: k.Kubeadm}, k: k.Kubeadm, snapshots: saved.Store, fence: id.current}
+	if err := errors.Join(os.RemoveAll(layout.SnapshotWork), restores.Discard()); err != nil { // left by a power loss
+		log.Warn("removing an unencrypted snapshot", "error", err)
+	}
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,
 		Notify:       func(text string) { notifyOnce(log, systemd.Status(text)) },
@@ -64,7 +65,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Kubernetes:   k,
 		Authority:    k,
 		Certificates: certificates,
-		Upkeep:       newUpkeep(k.Kubeadm, certificates, host.Host, have, boot),
+		Upkeep:       newUpkeep(k.Kubeadm, certificates, host.Host, have, saved, boot),
 		Encryption:   k,
 		Addons:       addOns{list: c.Spec.Addons, spec: revised.all, revision: revised.running.Revision, kubernetes: k},
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},
@@ -77,11 +78,9 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Outward:      events.New(c.Spec.Report.Webhook, c.Spec.Report.TellsPlatform(), log),
 		Settle:       func(d device.Device) (bootstrap.Settled, error) { return id.settle(d) },
 		Connect: func(ctx context.Context, self bootstrap.Self, server *bootstrap.Server) (bootstrap.Fabric, error) {
-			_, fabric, err := connect(ctx, layout.PKI, layout.Revoked, c, have, log, self, server)
+			_, fabric, err := connect(ctx, layout.PKI, layout.Revoked, c, have, restores, log, self, server)
 			fabric.State = id
-			fabric.GoStands = func(epoch uint64) error {
-				return writeGoStands(layout.GoStands, self.Inst, epoch)
-			}
+			fabric.GoStands = func(epoch uint64) error { return writeGoStands(layout.GoStands, self.Inst, epoch) }
 			return fabric, err
 		},
 	}, nil

@@ -59,7 +59,7 @@ type Remains struct {
 // Units in the order in which a reset stops them. The kubelet stays until
 // kubeadm, which asks the API server of this server, stops it.
 var (
-	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade}
+	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
 	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitDirectory, layout.UnitRoutes}
 )
 
@@ -69,7 +69,7 @@ var (
 	resetEmpties = []string{layout.Kubernetes, layout.KubeletData, layout.EtcdData}
 	resetRemoves = []string{
 		layout.Journal, layout.Buried, layout.PKI, layout.Directory, layout.Device, layout.Upgrade, layout.Spec, layout.Versions, layout.KubernetesUpgrade,
-		layout.Turn, layout.SnapshotWork,
+		layout.Turn, layout.SnapshotWork, layout.Members, layout.RestoreVote, layout.RestoreWork,
 		layout.GoStands, layout.DirectoryPlan, layout.AnnouncePlan, layout.ServicesWork, layout.InitConfig, layout.JoinConfig, layout.DiscoveryFile,
 	}
 )

@@ -9,6 +9,8 @@ import (
 	"os"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
@@ -16,7 +18,7 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artefacts, boot string) bootstrap.Upkeep {
+func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artefacts, saved snapshots, boot string) bootstrap.Upkeep {
 	return bootstrap.Upkeep{
 		Turns:     turnFile(layout.Turn),
 		Programs:  host.Versions{Host: h, Files: have.versions},
@@ -24,7 +26,8 @@ func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.H
 		System:    system{boot, k.Units},
 		CAs:       kubeadm.CARenewal{Kubeadm: k, Certificates: certificates},
 		Etcd:      kubeadm.EtcdData{Kubeadm: k},
-		Snapshots: newSnapshots(k, have),
+		Snapshots: saved,
+		Restorer:  newRestorer(k),
 	}
 }
 
@@ -37,6 +40,17 @@ type system struct {
 func (s system) Boot() string                     { return s.boot }
 func (s system) RebootReason() string             { return host.RebootReason("/", time.Now()) }
 func (s system) Reboot(ctx context.Context) error { return s.units.Start(ctx, layout.UnitReboot) }
+
+// FullDisk calls a file system full on which etcd could not begin another file of its log.
+func (system) FullDisk() string {
+	for _, path := range []string{layout.EtcdData, layout.State, layout.KubeletData, "/var/lib/containerd"} {
+		var s unix.Statfs_t
+		if unix.Statfs(path, &s) == nil && (int64(s.Bavail)*s.Bsize < min(64<<20, int64(s.Blocks)*s.Bsize/20) || s.Files > 0 && s.Ffree == 0) {
+			return path
+		}
+	}
+	return ""
+}
 
 // turnFile implements bootstrap.Turns.
 type turnFile string

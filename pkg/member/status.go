@@ -42,6 +42,12 @@ type Status struct {
 	Snapshots SnapshotStatus `json:"snapshots,omitzero"`
 	// Etcd is how far its etcd is on the way back after a loss of its data; a sentence.
 	Etcd string `json:"etcd,omitempty"`
+	// Restore is what it does or waits for because of a restore of etcd; a sentence.
+	Restore string  `json:"restore,omitempty"`
+	Health  *Health `json:"health,omitempty"`
+	// SilentSince is for a server that does not answer, by the clock of the one that asked, and
+	// not before that one's agent started.
+	SilentSince time.Time `json:"silentSince,omitzero"`
 }
 
 // CertificateStatus says when the first of a server's certificates ends.

@@ -255,3 +255,8 @@ func (c *Client) Upkeep(ctx context.Context, p agent.Peer, request agent.UpkeepR
 func (c *Client) Snapshots(ctx context.Context, p agent.Peer, request agent.SnapshotsRequest) ([]member.Snapshot, error) {
 	return call[[]member.Snapshot](ctx, c, p, http.MethodPost, "/v1/snapshots", request)
 }
+
+// Restore delivers a message of the vote on restores, which carries its own signatures.
+func (c *Client) Restore(ctx context.Context, p agent.Peer, message []byte) ([]byte, error) {
+	return call[json.RawMessage](ctx, c, p, http.MethodPost, "/v1/restore", json.RawMessage(message))
+}

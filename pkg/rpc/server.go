@@ -83,6 +83,17 @@ func AgentHandler(s Serving, who Identify) http.Handler {
 	return mux
 }
 
+// WithRestore adds the vote on restores to a port. Both have it: a new server has not enrolled,
+// and one that was off for long may have another secret.
+func WithRestore(port http.Handler, who Identify, answer func(context.Context, []byte) ([]byte, error)) *http.ServeMux {
+	mux := http.NewServeMux()
+	mux.Handle("/", port)
+	handle(mux, who, "POST /v1/restore", func(ctx context.Context, _ agent.Caller, m json.RawMessage) (json.RawMessage, error) {
+		return answer(ctx, m)
+	})
+	return mux
+}
+
 // bare is for a request, silent for a reply, that says nothing more.
 func bare[A any](do func(context.Context, agent.Caller) (A, error)) func(context.Context, agent.Caller, none) (A, error) {
 	return func(ctx context.Context, from agent.Caller, _ none) (A, error) { return do(ctx, from) }

@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,8 @@ import (
 	"path/filepath"
 
 	"filippo.io/age"
+
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 // Database is the name of etcd's own snapshot in an archive.
@@ -104,7 +107,7 @@ func create(path string, content io.Reader) error {
 }
 
 // Unpack verifies a snapshot and writes its files to a new directory, all or none.
-func Unpack(file, dir string, key age.Identity) error {
+func Unpack(file, dir string, keys ...age.Identity) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
@@ -119,7 +122,7 @@ func Unpack(file, dir string, key age.Identity) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	switch err = extract(f, dir, key); {
+	switch err = extract(f, dir, keys...); {
 	case err == nil:
 		err = checkDatabase(filepath.Join(dir, Database))
 	case errors.As(err, new(*age.NoIdentityMatchError)):
@@ -133,8 +136,34 @@ func Unpack(file, dir string, key age.Identity) error {
 	return nil
 }
 
-func extract(from io.Reader, dir string, key age.Identity) error {
-	compressed, err := age.Decrypt(from, key)
+// UnpackTo unpacks a snapshot to the directory for its sha256, and describes it.
+func UnpackTo(file string, dirOf func(sha256 string) string, keys ...age.Identity) (one member.Snapshot, err error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return one, err
+	}
+	defer f.Close()
+	hash := sha256.New()
+	_, err = io.Copy(hash, f)
+	sum := hex.EncodeToString(hash.Sum(nil))
+	dir := dirOf(sum)
+	part := dir + ".part"
+	if err = errors.Join(err, os.MkdirAll(filepath.Dir(dir), 0o700), os.RemoveAll(part)); err == nil {
+		err = Unpack(file, part, keys...)
+	}
+	if err != nil {
+		return one, err
+	}
+	if err := os.Rename(part, dir); err != nil && !errors.Is(err, fs.ErrExist) { // a restore may be reading it
+		return one, err
+	}
+	one, err = readDescription(filepath.Join(dir, "snapshot.json"))
+	one.SHA256 = sum
+	return one, errors.Join(err, os.RemoveAll(part))
+}
+
+func extract(from io.Reader, dir string, keys ...age.Identity) error {
+	compressed, err := age.Decrypt(from, keys...)
 	if err != nil {
 		return err
 	}

@@ -39,8 +39,8 @@ type Saver struct {
 }
 
 // besides is what a restore needs besides the database: CAs, the keys of Secrets, the spec,
-// the decree, and who was removed.
-var besides = []string{layout.KubernetesPKI, layout.Manifests, layout.PKI, layout.ClusterFile, layout.Spec, layout.Elect, layout.Revoked}
+// the decree, the members, and who was removed.
+var besides = []string{layout.KubernetesPKI, layout.Manifests, layout.PKI, layout.ClusterFile, layout.Spec, layout.Elect, layout.Revoked, layout.Members}
 
 // Save makes a snapshot. by is this server, restored the time of the last test restore.
 func (s Saver) Save(ctx context.Context, by string, restored time.Time) (one member.Snapshot, err error) {

@@ -124,6 +124,8 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
   make shell NAME=cp1       a root shell on a server: bootstrap status, journalctl -u muster
   nsenter --net=/run/netns/%s ip route show %s
   %s   what a server says on its console
+Break it, and bring it back:
+  make disaster
 Stop:
   make demo-down
 `, kubectl, r.ToR().Netns(), rig.ElasticIP, r.Servers()[0].Console())

@@ -3,6 +3,7 @@
 //
 //	go run ./test/demo [--control-planes 3] [--workers 2]
 //	go run ./test/demo --shell cp1
+//	go run ./test/demo --disaster
 //	go run ./test/demo --down
 package main
 
@@ -49,6 +50,7 @@ func run(ctx context.Context) error {
 	flag.StringVar(&o.userdata, "userdata", "bin/userdata", "the generator")
 	flag.DurationVar(&o.deadline, "deadline", 20*time.Minute, "when to give up")
 	down := flag.Bool("down", false, "remove the servers of an earlier demo")
+	lose := flag.Bool("disaster", false, "take the power from all control planes of an earlier demo but one")
 	shell := flag.String("shell", "", "open a shell on the `server` of an earlier demo; further arguments are run instead")
 	flag.Parse()
 	var err error
@@ -61,6 +63,8 @@ func run(ctx context.Context) error {
 	switch {
 	case *down:
 		return rig.Destroy(ctx, o.dir, nil)
+	case *lose:
+		return disaster(ctx, o.dir)
 	case *shell != "":
 		return openShell(ctx, o.dir, *shell, flag.Args())
 	case flag.NArg() > 0:
@@ -69,11 +73,16 @@ func run(ctx context.Context) error {
 	return demo(ctx, o)
 }
 
-func openShell(ctx context.Context, dir, name string, argv []string) error {
+func open(dir string) (*rig.Rig, error) {
 	r, err := rig.Open(dir, nil)
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("no demo runs in %s; make demo starts one", dir)
+		return nil, fmt.Errorf("no demo runs in %s; make demo starts one", dir)
 	}
+	return r, err
+}
+
+func openShell(ctx context.Context, dir, name string, argv []string) error {
+	r, err := open(dir)
 	if err != nil {
 		return err
 	}

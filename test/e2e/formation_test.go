@@ -339,7 +339,7 @@ func (c *formation) explain(t *testing.T) {
 			{"bootstrap", "status"},
 			{"systemctl", "--no-pager", "--failed"},
 			{"kubectl", "--request-timeout=5s", "get", "nodes,pods,services,endpointslices", "-A", "-o", "wide"},
-			{"journalctl", "--no-pager", "-o", "cat", "-n", "60", "-u", "muster", "-u", "muster-fetch", "-u", "kubeadm-init", "-u", "kubeadm-join", "-u", "kubeadm-upgrade", "-u", "muster-directory", "-u", "muster-announce"},
+			{"journalctl", "--no-pager", "-o", "cat", "-n", "60", "-u", "muster", "-u", "muster-fetch", "-u", "kubeadm-init", "-u", "kubeadm-join", "-u", "kubeadm-upgrade", "-u", "kubeadm-restore", "-u", "muster-restore", "-u", "muster-directory", "-u", "muster-announce"},
 		} {
 			out, err := s.Exec(ctx, argv...)
 			t.Logf("%s: %s (%v)\n%s", s.Name, strings.Join(argv, " "), err, out)

@@ -112,7 +112,7 @@ func (c *formation) awaitUpkeep(limit time.Duration, what string, reached func(m
 		var busy []string
 		for _, s := range list {
 			u := s.Upkeep
-			text := fmt.Sprint(s.Phase, " ", u.Kubelet, " ", u.Task, " ", u.State, " ", u.Detail, s.Etcd, s.Snapshots.Problem)
+			text := fmt.Sprint(s.Phase, " ", u.Kubelet, " ", u.Task, " ", u.State, " ", u.Detail, s.Etcd, s.Restore, s.Snapshots.Problem)
 			if text != said[s.Name] {
 				said[s.Name] = text
 				c.t.Logf("%4.0f s %s: %s", time.Since(began).Seconds(), s.Name, text)
@@ -155,7 +155,9 @@ func (c *formation) awaitVersion(version string) {
 func (c *formation) sh(s *rig.Server, script string) string {
 	c.t.Helper()
 	out, err := s.Exec(c.ctx, "sh", "-ec", script)
-	c.must(err)
+	if err != nil {
+		c.t.Fatalf("%v\n%s", err, out)
+	}
 	return out
 }
 

@@ -1,0 +1,135 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// rebuilder does a restore on the server that was decided, a survivor or a new one.
+type rebuilder struct {
+	*session
+	hands        Restorer
+	journal      Journal
+	kubernetes   Kubernetes
+	revisions    Revisions
+	directory    *ownDirectory
+	registration *registration
+	node         *nodeBuilder
+}
+
+var errAdopted = errors.New("this server has taken keys and spec from a snapshot: the agent starts again, as a control plane")
+
+// adopt gives a new server what it would have got from a control plane.
+func (r *rebuilder) adopt(ctx context.Context, life election.Life) error {
+	saved, err := r.hands.Saved(life)
+	if err != nil {
+		return err
+	}
+	step := fmt.Sprintf("life-%d-keys", life.Number)
+	if r.journal.Done(step) {
+		r.fence.tell(ctx, election.Recovered{State: saved.Fence})
+		return nil
+	}
+	leader, epoch, _ := saved.Fence.Leader()
+	t := r.fabric.Trust
+	if err := errors.Join(r.journal.Enter(epoch), r.journal.Finish(StepControlPlane), r.journal.Finish(StepRebuild), t.AdoptAgentCA(saved.AgentCA, leader.AgentCAHash)); err != nil {
+		return err
+	}
+	if saved.Spec != nil {
+		_, err = r.revisions.Keep(*saved.Spec)
+	}
+	// It signs for itself, as the first control plane did.
+	if err := errors.Join(err, r.fabric.Restore.KeepMembers(saved.Members), r.registration.enrol(ctx, election.Decree{Mine: true, Leader: leader})); err != nil {
+		return err
+	}
+	return cmp.Or(r.journal.Finish(step), errAdopted)
+}
+
+// pending is the life that this server begins, while it is no node yet.
+func (r *rebuilder) pending() (election.Life, bool) {
+	s, err := r.fabric.Restore.State()
+	return s.Life, err == nil && s.Life.Inst == r.self.Inst && !hasNode(r.kubernetes)
+}
+
+// build takes the place of kubeadm join on such a server, and does nothing on others.
+func (r *rebuilder) build(ctx context.Context) error {
+	return r.board.until(ctx, "a control plane around the restored etcd; journalctl -u kubeadm-restore shows how far it is", func(ctx context.Context) error {
+		life, pending := r.pending()
+		if !pending {
+			return nil
+		}
+		r.board.enter(member.Joining)
+		saved, err := r.hands.Saved(life)
+		if err = cmp.Or(err, r.node.host.await(ctx)); err != nil {
+			return err
+		}
+		if err := r.node.version.fit(ctx, saved.Kubernetes, true); err != nil {
+			return err
+		}
+		if err := r.restoreData(ctx, life); err != nil {
+			return err
+		}
+		return r.hands.Rebuild(ctx, r.self.Node, life)
+	})
+}
+
+func (r *rebuilder) restoreData(ctx context.Context, life election.Life) error {
+	if r.journal.Done(StepLife(life)) {
+		return nil
+	}
+	if err := r.hands.Restore(ctx, life, asideFor(life)); err != nil {
+		return err
+	}
+	return r.journal.Finish(StepLife(life))
+}
+
+// handOver tells Kubernetes who joined and who was removed after its data was saved, and takes
+// the right to make the directory from that.
+func (r *rebuilder) handOver(ctx context.Context, life election.Life) error {
+	authority := r.directory.authority
+	lease, _, err := authority.Lease(ctx)
+	if err != nil || lease.Generation >= life.Generation() {
+		return err
+	}
+	kept, err := authority.Mirrored(ctx)
+	key, unknown := r.registration.key()
+	if err = errors.Join(err, unknown); err != nil {
+		return err
+	}
+	own := member.Record{Inst: r.self.Inst, HW: r.self.HW, Name: r.self.Node.Name, Address: r.self.Node.Private, Role: member.ControlPlane, Key: key, Extra: r.joining()}
+	records := restoredRecords(slices.Concat(kept, r.fabric.Restore.Members()), own, life.Replaces)
+	for _, m := range records {
+		if m.Inst == life.Replaces && m.Name != own.Name {
+			err = r.kubernetes.DeleteNode(ctx, m.Name)
+		}
+	}
+	if err = errors.Join(err, authority.Mirror(ctx, records)); err != nil {
+		return err
+	}
+	d := r.fence.read()
+	_, err = authority.WriteLease(ctx, plan.Lease{CAHash: d.Leader.CAHash, Epoch: d.Epoch, Generation: life.Generation(), Holder: r.self.Inst, Version: lease.Version})
+	wake(r.directory.news)
+	return err
+}
+
+// restoredRecords has one record for each instance. Whoever any of them calls removed stays so.
+func restoredRecords(known []member.Record, own member.Record, replaced string) []member.Record {
+	all := map[string]member.Record{own.Inst: own}
+	for _, m := range known {
+		if m.Inst == replaced || m.Inst != own.Inst && m.Name == own.Name {
+			m.Removed, m.Role, m.Key = true, member.NoRole, ""
+		}
+		if !all[m.Inst].Removed && m.HW != member.UnknownHW {
+			all[m.Inst] = m
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b member.Record) int { return cmp.Compare(a.Inst, b.Inst) })
+}

@@ -1,0 +1,58 @@
+package diagnosis
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+func TestOf(t *testing.T) {
+	now := time.Date(2027, 1, 3, 2, 10, 0, 0, time.UTC)
+	type servers = []member.Status
+	off := func(s servers) {
+		for i := range s {
+			s[i] = member.Status{Member: s[i].Member, SilentSince: now}
+		}
+	}
+	alone := func(s servers) { off(s[1:3]); s[0].Health.Etcd.Leader = false }
+	for _, row := range []struct {
+		name         string
+		change       func(servers)
+		listed       bool
+		kinds, first string
+	}{
+		{"healthy", func(servers) {}, true, "[]", ""},
+		{"one is off, and was asked for the members", func(s servers) { off(s[:1]) }, false, "[]", ""},
+		{"an election", func(s servers) { off(s[:1]); s[1].Health.Etcd.Leader, s[2].Health.Etcd.Leader = false, false }, true, "[]", ""},
+		{"earlier agents", func(s servers) { s[0].Health, s[1].Health, s[2].Health = nil, nil, nil }, true, "[]", ""},
+		{"two agents are stopped", func(s servers) { off(s[1:3]) }, true, "[]", ""},
+		{"two are off", alone, false, "[etcd-no-majority directory]", "etcd has 1 of 3 members and needs 2, so kubectl gets no answer: cp2 has been silent since at least Jan 3 02:10:00 UTC, cp3"},
+		{"one is off, one etcd is down", func(s servers) {
+			off(s[2:3])
+			*s[0].Health.Etcd, *s[1].Health.Etcd = member.EtcdStatus{}, member.EtcdStatus{Down: true}
+		}, true, "[etcd-no-majority]", "the etcd of cp2 does not run"},
+		{"all are off", func(s servers) { off(s[:3]) }, false, "[no-control-plane]", "First power them on"},
+		{"a restore", func(s servers) { alone(s); s[0].Restore = "it restores" }, false, "[restore]", "cp1: it restores"},
+		{"the directory alone", func(servers) {}, false, "[directory]", "Kubernetes does not need it"},
+		{"etcd is full", func(s servers) { s[1].Health.Etcd.Full = true }, true, "[etcd-full]", "no space"},
+		{"a disk is full", func(s servers) { alone(s); s[0].Health.FullDisk = "/var/lib/etcd" }, true, "[disk-full etcd-no-majority]", "cp1: the disk is full at /var/lib/etcd"},
+		{"a clock", func(s servers) { s[3].Time = now.Add(-time.Hour) }, true, "[clock]", "w1 is 1h0m0s behind cp"},
+	} {
+		var all servers
+		for _, name := range []string{"cp1", "cp2", "cp3"} {
+			all = append(all, member.Status{Member: member.Member{Name: name, Role: member.ControlPlane}, Time: now, Health: &member.Health{Directory: true, Etcd: &member.EtcdStatus{Leader: true}}})
+		}
+		all = append(all, member.Status{Member: member.Member{Name: "w1", Role: member.Worker}, Time: now})
+		row.change(all)
+		causes, kinds := Of(all, row.listed), []Kind{}
+		for _, c := range causes {
+			kinds = append(kinds, c.Kind)
+		}
+		if fmt.Sprint(kinds) != row.kinds || len(causes) > 0 && !strings.Contains(causes[0].Text, row.first) {
+			t.Errorf("%s: %v; expected %s, with %q", row.name, causes, row.kinds, row.first)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Ask is what the members at some addresses say of themselves within a second.
+func (e EtcdData) Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus {
+	return e.AskWithin(ctx, memberPatience, at...)
+}
+
+// AskWithin is Ask where a slow member must not be taken for a dead one.
+func (e EtcdData) AskWithin(ctx context.Context, patience time.Duration, at ...netip.Addr) []member.EtcdStatus {
+	all := make([]member.EtcdStatus, len(at))
+	client, err := e.Kubeadm.etcdClient()
+	if err != nil {
+		return all
+	}
+	defer client.CloseIdleConnections()
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	var asking sync.WaitGroup
+	for i := range at {
+		asking.Go(func() { all[i] = etcdGateway{client, etcdBase(at[i])}.look(ctx) })
+	}
+	asking.Wait()
+	return all
+}
+
+func (g etcdGateway) look(ctx context.Context) member.EtcdStatus {
+	var s etcdStatus
+	if err := g.ask(ctx, "/v3/maintenance/status", struct{}{}, &s); err != nil {
+		return member.EtcdStatus{Down: errors.Is(err, syscall.ECONNREFUSED)}
+	}
+	out := member.EtcdStatus{Cluster: s.Header.Cluster, Leader: s.Leader != "" && s.Leader != "0", Revision: s.Header.Revision, Index: s.Index, Full: strings.Contains(strings.Join(s.Errors, " "), "NOSPACE")}
+	members, _ := g.list(ctx, false) // a learner lists none
+	for _, m := range members {
+		if !m.IsLearner {
+			out.Voters = append(out.Voters, member.EtcdVoter{Name: m.Name, Address: peerAddress(m.PeerURLs)})
+		}
+	}
+	return out
+}
+
+// Differs says why this member's data is of no use beside that of the other control planes, ""
+// where that is not certain. With deep the keys are compared, which reads the whole database.
+func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Addr, deep bool) string {
+	if len(others) < 2 { // it takes two to outvote one
+		return ""
+	}
+	all := e.Ask(ctx, append([]netip.Addr{own}, others...)...)
+	mine := all[0]
+	cluster, ok := agreedOn(all[1:], func(s member.EtcdStatus) (string, bool) {
+		// Those of an earlier life have yet to hear of a restore.
+		return s.Cluster, s.Leader && election.LifeOf(s.Revision) >= election.LifeOf(mine.Revision)
+	})
+	switch {
+	case ok && mine.Down:
+		return e.Kubeadm.etcdDamage()
+	case !ok || mine.Cluster == "":
+		return ""
+	case mine.Cluster != cluster:
+		return fmt.Sprintf("it is of etcd cluster %s, and the others are of %s", mine.Cluster, cluster)
+	case deep:
+		return e.compare(ctx, own, others, mine.Revision)
+	}
+	return ""
+}
+
+func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr, revision int64) string {
+	client, err := e.Kubeadm.etcdClient()
+	if err != nil {
+		return ""
+	}
+	defer client.CloseIdleConnections()
+	mine, err := etcdGateway{client, etcdBase(own)}.hash(ctx, revision)
+	theirs, ok := agreedOn(others, func(at netip.Addr) (etcdHash, bool) {
+		h, err := etcdGateway{client, etcdBase(at)}.hash(ctx, revision)
+		return h, err == nil && h.Compacted == mine.Compacted
+	})
+	if err != nil || !ok || mine == theirs {
+		return ""
+	}
+	return fmt.Sprintf("its keys at revision %d are not those of the others", revision)
+}
+
+// agreedOn is what so many of the others say that they are a majority without this member.
+func agreedOn[T any, V comparable](others []T, says func(T) (V, bool)) (none V, ok bool) {
+	count := map[V]int{}
+	for _, one := range others {
+		if v, ok := says(one); ok {
+			if count[v]++; count[v] >= election.Majority(len(others)+1) {
+				return v, true
+			}
+		}
+	}
+	return none, false
+}
+
+// damage is in the last words of an etcd (3.6, 3.7) that cannot start from its data. A wrong
+// argument or a full disk would not be mended by new data.
+var damage = regexp.MustCompile(`(?:"level":"(?:fatal|panic)"|panic: ).*?(invalid database|checksum error|crc mismatch|failed to find database snapshot file|raft log corrupted|wal: file not found|freepages: failed|wal: max entry size)`)
+
+// etcdDamage reads the end of the log of etcd's last container.
+func (k *Kubeadm) etcdDamage() string {
+	logs, _ := filepath.Glob(k.path("/var/log/pods/kube-system_etcd-*/etcd/*.log")) // the pattern is valid
+	var last string
+	var size int64
+	data, err := os.Stat(k.path(etcdMemberDir))
+	if err != nil {
+		return ""
+	}
+	written := data.ModTime() // older logs are about other data
+	for _, path := range logs {
+		if info, err := os.Stat(path); err == nil && info.ModTime().After(written) {
+			last, size, written = path, info.Size(), info.ModTime()
+		}
+	}
+	f, err := os.Open(last)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	const tail = 32 << 10
+	words, _ := io.ReadAll(io.NewSectionReader(f, max(0, size-tail), tail)) // what was read counts
+	if m := damage.FindSubmatch(words); m != nil {
+		return "etcd cannot start from it: " + string(m[1])
+	}
+	return ""
+}
+
+// Changed counts the objects that this member has of later revisions, but for those that change
+// all the time. It needs no leader.
+func (e EtcdData) Changed(ctx context.Context, since int64) (n int, err error) {
+	g, err := e.Kubeadm.etcdGateway()
+	if err != nil {
+		return 0, err
+	}
+	defer g.client.CloseIdleConnections()
+	for from := []byte("/registry/"); ; {
+		var page struct {
+			KVs  []struct{ Key []byte }
+			More bool
+		}
+		err := g.ask(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": 2000, "min_mod_revision": since + 1}, &page)
+		for _, kv := range page.KVs {
+			kind, _, _ := strings.Cut(strings.TrimPrefix(string(kv.Key), "/registry/"), "/")
+			if from = slices.Concat(kv.Key, []byte{0}); kind != "events" && kind != "leases" && kind != "masterleases" {
+				n++
+			}
+		}
+		if err != nil || !page.More {
+			return n, err
+		}
+	}
+}

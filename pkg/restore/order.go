@@ -1,0 +1,150 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"filippo.io/age"
+
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Order says what a restore would do, and with yes has it decided. The sentences come with an
+// error, too.
+func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told []string, err error) {
+	if !v.ordering.TryLock() {
+		return nil, errors.New("another order is under way on this server; try again in a minute")
+	}
+	defer v.ordering.Unlock()
+	defer func() { err = errors.Join(err, v.Server.Discard()) }() // it holds every Secret
+	a := attempt{Voter: v, notary: v.Server.Notary(), order: o}
+	if a.survey, err = v.survey(ctx, a.notary, v.Members()); err != nil {
+		return nil, err
+	}
+	if o.Cancel {
+		return a.cancel(ctx, yes)
+	}
+	a.told = a.list(v.Now())
+	if err = a.alive(a.order.From != ""); err == nil {
+		err = a.open(ctx)
+	}
+	if err == nil {
+		err = a.weigh(yes)
+	}
+	if err == nil && yes {
+		err = a.restore(ctx)
+	}
+	return a.told, err
+}
+
+// attempt is one order on its way.
+type attempt struct {
+	*Voter
+	survey
+	notary Notary
+	order  agent.RestoreOrder
+	life   election.Life // that it asks for
+	told   []string
+}
+
+func (a *attempt) say(format string, args ...any) {
+	a.told = append(a.told, fmt.Sprintf(format, args...))
+}
+
+// open verifies what is to be restored. A new server has members and keys from it.
+func (a *attempt) open(ctx context.Context) error {
+	if a.own.Role == member.Worker {
+		return errors.New("a worker cannot restore etcd: run the command on a control plane, or, if none is left, on a new server")
+	}
+	from, err := a.choose(a.order.From)
+	if err != nil {
+		return err
+	}
+	if !a.own.Node && a.order.Key == nil {
+		return errors.New("this server is no control plane yet, so only your key opens a snapshot: add --key FILE")
+	}
+	a.life = election.Life{Inst: a.Self.Inst, Name: a.Self.Name, Address: a.Self.Address}
+	if from == nil {
+		a.say("%s restores etcd from its own data.", a.Self.Name)
+		a.say("LOST: what the others wrote without it: the last moment, unless it was off or cut off before them.")
+		return nil
+	}
+	one, err := a.Server.Open(ctx, *from, a.order.Key)
+	if err != nil {
+		return err
+	}
+	a.life.Snapshot, a.life.Number = one.SHA256, election.LifeOf(one.Revision)
+	a.say("%s restores etcd from %s.", a.Self.Name, one.Name())
+	if a.told = append(a.told, a.loss(ctx, one.Snapshot)...); a.own.Node {
+		return nil
+	}
+	a.notary = one.Notary
+	a.say("It is of the cluster with the CA %s.", one.Cluster)
+	if a.survey, err = a.Voter.survey(ctx, a.notary, one.Members); err != nil {
+		return err
+	}
+	return a.alive(a.order.From != "")
+}
+
+// weigh says who decides and who must be dead, and refuses an order that does not say the same.
+func (a *attempt) weigh(yes bool) error {
+	gone, err := a.replaced()
+	if err != nil {
+		return err
+	}
+	if a.life.Replaces = gone.Inst; gone.Inst != "" {
+		a.say("This server becomes a control plane in the place of %s (%s), which is removed.", gone.Name, gone.Address)
+	}
+	a.say("Votes: %d of %d founding servers answer, and %d decide.", len(a.voters()), a.fence.N, election.Majority(a.fence.N))
+	switch forced := a.order.Forced; {
+	case a.hasMajority() && forced:
+		return errors.New("a majority of the founding servers is left, so let them vote: bootstrap restore")
+	case !a.hasMajority() && !forced:
+		return errors.New("too few founding servers answer: power more on; if they are gone for good, run bootstrap recover")
+	case forced:
+		a.say("DANGER: nobody votes. If the missing servers are only cut off, nothing keeps them from restoring too.")
+		if err := a.checkKey(); err != nil {
+			return err
+		}
+	}
+	var dead []string
+	for _, m := range a.silent() {
+		a.say("TAKE THE POWER from %s (%s).", m.Name, m.Address)
+		dead = append(dead, m.Name)
+	}
+	if dead = slices.Compact(dead); len(dead) > 0 {
+		a.say("If they run on where nobody sees them, they are a second cluster with the same addresses and volumes, and all that is written there is lost.")
+	}
+	switch named := slices.Compact(slices.Sorted(slices.Values(a.order.Dead))); {
+	case slices.Equal(named, dead):
+	case len(dead) == 0:
+		return errors.New("all control planes answer: leave out --confirm-dead")
+	case yes || len(named) > 0:
+		return fmt.Errorf("name exactly the servers whose power you took: --confirm-dead %s", strings.Join(dead, ","))
+	default:
+		a.say("Then confirm it with --confirm-dead %s", strings.Join(dead, ","))
+	}
+	return nil
+}
+
+// checkKey demands an operator's key where the cluster knows one. On a new server it has opened
+// the snapshot already.
+func (a *attempt) checkKey() error {
+	known := a.Spec.Upkeep.Snapshots.Recipients
+	if !a.own.Node || len(known) == 0 {
+		return nil
+	}
+	keys, _ := age.ParseIdentities(bytes.NewReader(a.order.Key)) // its error may show the key
+	for _, k := range keys {
+		if x, ok := k.(*age.X25519Identity); ok && slices.Contains(known, x.Recipient().String()) {
+			return nil
+		}
+	}
+	return errors.New("without a vote, this needs the private key of one of spec.upkeep.snapshots.recipients: --key FILE")
+}

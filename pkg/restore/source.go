@@ -1,0 +1,119 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Source is a snapshot and where it is: in a file, or on servers.
+type Source struct {
+	member.Snapshot
+	File  string
+	On    []agent.Peer
+	names []string // of those
+}
+
+// Unpacked is a snapshot of this cluster that was opened and verified.
+type Unpacked struct {
+	member.Snapshot
+	Members []member.Record
+	Notary  Notary // of its agent CA
+}
+
+// snapshots are those of all servers, the newest first.
+func (s *survey) snapshots() (all []Source) {
+	for _, h := range s.answers {
+		for _, one := range h.Snapshots {
+			i := slices.IndexFunc(all, func(k Source) bool { return k.SHA256 == one.SHA256 })
+			if i < 0 {
+				i, all = len(all), append(all, Source{Snapshot: one})
+			}
+			all[i].On, all[i].names = append(all[i].On, h.Peer), append(all[i].names, h.Name)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Source) int { return b.Time.Compare(a.Time) })
+	return all
+}
+
+// choose finds what an order names; nil is this server's own data.
+func (s *survey) choose(from string) (*Source, error) {
+	switch {
+	case filepath.IsAbs(from):
+		return &Source{File: from}, nil
+	case from == agent.FromSurvivor && s.own.Data:
+		return nil, nil
+	case from == agent.FromSurvivor:
+		return nil, errors.New("this server has no data of etcd: run the command on a control plane that has, or name a snapshot")
+	case from == "":
+		return s.best()
+	}
+	for _, one := range s.snapshots() {
+		if one.Name() == from {
+			return &one, nil
+		}
+	}
+	return nil, fmt.Errorf("%q is no file here, and no server that answers has such a snapshot", from)
+}
+
+// best is what loses least. Where that is elsewhere, or in doubt, the operator chooses.
+func (s *survey) best() (*Source, error) {
+	for _, h := range s.answers {
+		if h.Data && h.Inst != s.self.Inst && (!s.own.Data || h.Etcd.Revision == 0 || h.Etcd.Revision > s.own.Etcd.Revision) {
+			return nil, fmt.Errorf("%s may have newer data: run the command there, or choose with --from", h.Name)
+		}
+	}
+	switch all := s.snapshots(); {
+	case len(all) == 0 && !s.own.Data:
+		return nil, errors.New("no server that answers has data or a snapshot: copy one to this server, from S3 for instance, and name the file with --from")
+	case !s.own.Data:
+		return &all[0], nil
+	case len(all) > 0 && all[0].Revision > s.own.Etcd.Revision:
+		return nil, errors.New("the newest snapshot may be newer than this server's data: name it with --from, or, if this server worked until the end, add --from survivor")
+	}
+	return nil, nil
+}
+
+// list tells what there is, and who votes.
+func (s *survey) list(now time.Time) []string {
+	told := []string{"What etcd can be restored from:"}
+	for _, h := range s.answers {
+		if e := h.Etcd; h.Data && e.Revision > 0 {
+			told = append(told, fmt.Sprintf("  %s, on %s: revision %d, index %d", agent.FromSurvivor, h.Name, e.Revision, e.Index))
+		} else if h.Data {
+			told = append(told, fmt.Sprintf("  %s, on %s: its etcd does not answer, so its revision is not known", agent.FromSurvivor, h.Name))
+		}
+	}
+	const most = 5 // of some thirty; a console has 24 lines
+	all := s.snapshots()
+	for _, one := range all[:min(most, len(all))] {
+		told = append(told, fmt.Sprintf("  %s, on %s: revision %d, %s old", one.Name(), strings.Join(one.names, ", "), one.Revision, now.Sub(one.Time).Round(time.Second)))
+	}
+	if len(all) > most {
+		told = append(told, fmt.Sprintf("  %d older ones: bootstrap snapshot --list", len(all)-most))
+	}
+	if len(told) == 1 {
+		told = append(told, "  nothing on the servers that answer")
+	}
+	return told
+}
+
+// loss tells what a restore from a snapshot loses.
+func (v *Voter) loss(ctx context.Context, from member.Snapshot) []string {
+	text := fmt.Sprintf("LOST: all changes since %s, %s ago", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), v.Now().Sub(from.Time).Round(time.Second))
+	if n, err := v.Server.Changed(ctx, from.Revision); err == nil {
+		text += fmt.Sprintf("; %d objects were made or changed since, events and leases not counted", n)
+	}
+	told := []string{text + ". Younger pods end, deleted ones start again; volumes stay as they are."}
+	if is := v.Spec.Kubernetes.Version; from.Kubernetes != is {
+		told = append(told, fmt.Sprintf("WARNING: the snapshot is of Kubernetes %s, and this server's cluster file has %s. A restore downgrades no node.", from.Kubernetes, is))
+	}
+	return told
+}

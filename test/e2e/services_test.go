@@ -30,8 +30,6 @@ func testServices(t *testing.T, c *formation, carriers ...*rig.Server) {
 	c.must(visit.Web{}.Run(c.ctx, c.rig))
 	web := c.expose(visit.Service{Name: "web"}, carriers...)
 	t.Run("nothing else answers at its address", func(t *testing.T) { testOnlyItsPort(t, c, web) })
-	t.Run("a kubelet cannot take an address", func(t *testing.T) { testKubeletMayNotAssign(t, c, carriers[len(carriers)-1]) })
-	c.t = t
 	local := c.expose(visit.Service{Name: "local", Local: true}, carriers...)
 	t.Run("policy Local follows readiness", func(t *testing.T) { testFollowsReadiness(t, c, local, carriers) })
 	c.t = t
@@ -168,6 +166,7 @@ func TestServices(t *testing.T) {
 	web := c.expose(visit.Service{Name: "web"}, all...)
 	local := c.expose(visit.Service{Name: "local", Local: true}, planes[2], worker)
 	t.Run("a pod is deleted", func(t *testing.T) { testPodDeleted(t, c, local, planes[2], worker) })
+	t.Run("a kubelet cannot take an address", func(t *testing.T) { testKubeletMayNotAssign(t, c, worker) })
 	t.Run("source ranges", func(t *testing.T) { testSourceRanges(t, c, web) })
 	t.Run("agents and kube-proxy start again", func(t *testing.T) { testNoUpdates(t, c) })
 	t.Run("a speaker is killed", func(t *testing.T) { testSpeakerKilled(t, c, web, worker) })

@@ -128,7 +128,7 @@ func New(m Machine) *Agent {
 	leaving := &leaving{session: s, journal: m.Journal, kubeadm: m.Kubernetes, directory: directory, registration: registration, ips: ips, ordered: make(chan struct{})}
 	leaving.order = sync.OnceFunc(func() { close(leaving.ordered) })
 	removals := &removals{session: s, directory: directory, kubernetes: m.Kubernetes, absences: absences}
-	status := &statusServer{session: s, network: m.Network, kubeadm: m.Kubernetes, directory: directory, known: known, surplus: surplus, absences: absences, hands: m.Upkeep}
+	status := &statusServer{session: s, network: m.Network, kubernetes: m.Kubernetes, directory: directory, known: known, surplus: surplus, absences: absences, hands: m.Upkeep}
 	announcer.servers = status.Servers
 	exchange := &agentExchange{session: s, program: m.Program, servers: status.Servers, heard: lastHeard{}}
 	certificates := &certificateKeeper{session: s, certificates: m.Certificates, cas: m.Kubernetes, names: m.Kubernetes, revisions: m.Revisions, clocks: clocks,

@@ -82,7 +82,9 @@ func (r *etcdRepair) differsNow(ctx context.Context) bool {
 // discard moves data aside that is found twice to be of no use. An upgrade has its own way back.
 func (r *etcdRepair) discard(ctx context.Context, deep bool) error {
 	why := r.differs(ctx, deep)
-	if why == "" || r.board.read().Upkeep.State == member.UpkeepRunning && r.board.read().Upkeep.Task == member.TaskUpgrade || r.differs(ctx, deep) == "" {
+	u := r.board.read().Upkeep
+	upgrading := u.State == member.UpkeepRunning && u.Task == member.TaskUpgrade
+	if why == "" || upgrading || r.differs(ctx, deep) == "" {
 		return nil
 	}
 	name := "discarded-" + r.now().UTC().Format("20060102T150405Z")

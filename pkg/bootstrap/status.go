@@ -21,15 +21,15 @@ import (
 // statusServer says how this server is, and the others that it knows of.
 type statusServer struct {
 	*session
-	network   Network
-	kubeadm   Kubernetes
-	directory *ownDirectory
-	known     *specWatch
-	surplus   *surplus
-	absences  *absences
-	roster    *roster
-	hands     Upkeep
-	origin    atomic.Pointer[string] // what is to be said of this instance's beginning
+	network    Network
+	kubernetes Kubernetes
+	directory  *ownDirectory
+	known      *specWatch
+	surplus    *surplus
+	absences   *absences
+	roster     *roster
+	hands      Upkeep
+	origin     atomic.Pointer[string] // what is to be said of this instance's beginning
 }
 
 // Status is what this server says of itself.
@@ -50,7 +50,7 @@ func (s *statusServer) Status(ctx context.Context) member.Status {
 		texts = append(texts, *origin)
 	}
 	if s.connected.Load() {
-		status.NodeCA = s.kubeadm.NodeCA()
+		status.NodeCA = s.kubernetes.NodeCA()
 		texts = append(texts, s.fence.problems()...)
 		texts = append(texts, s.surplus.problems(s.now())...)
 		texts = append(texts, s.searchProblems()...)
@@ -84,7 +84,7 @@ func (s *statusServer) health(ctx context.Context) *member.Health {
 		return nil
 	}
 	h := &member.Health{Directory: s.directory.answers.Load(), FullDisk: s.hands.System.FullDisk()}
-	if own := s.board.read(); own.Role == member.ControlPlane && hasNode(s.kubeadm) {
+	if own := s.board.read(); own.Role == member.ControlPlane && hasNode(s.kubernetes) {
 		ctx, cancel := context.WithTimeout(ctx, askEach/4) // who asks must not take this server for silent
 		defer cancel()
 		h.Etcd = &s.hands.Etcd.Ask(ctx, own.Address)[0]
@@ -138,7 +138,7 @@ func (s *statusServer) Diagnose(ctx context.Context) ([]member.Status, []diagnos
 func (s *statusServer) reachesAPI(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askEach)
 	defer cancel()
-	_, err := s.kubeadm.NodeState(ctx, s.board.read().Name)
+	_, err := s.kubernetes.NodeState(ctx, s.board.read().Name)
 	return err == nil
 }
 

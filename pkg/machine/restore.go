@@ -59,7 +59,7 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 
 func (r restorer) Discard() (err error) {
 	vote, _ := restoreFiles.State()          // status tells of a damaged one
-	all, _ := os.ReadDir(layout.RestoreWork) // there is none
+	all, _ := os.ReadDir(layout.RestoreWork) // mostly it does not exist
 	for _, e := range all {
 		if e.Name() != vote.Life.Snapshot || r.Kubeadm.Journal.Done(bootstrap.StepLifeDone(vote.Life)) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(layout.RestoreWork, e.Name())))

@@ -101,7 +101,7 @@ func (a *attempt) weigh(yes bool) error {
 	if a.life.Replaces = gone.Inst; gone.Inst != "" {
 		a.say("This server becomes a control plane in the place of %s (%s), which is removed.", gone.Name, gone.Address)
 	}
-	a.say("Votes: %d of %d founding servers answer, and %d decide.", len(a.voters()), a.fence.N, election.Majority(a.fence.N))
+	a.say("Votes: %d of %d founding servers answer, and %d decide.", a.voters(), a.expected, election.Majority(a.expected))
 	switch forced := a.order.Forced; {
 	case a.hasMajority() && forced:
 		return errors.New("a majority of the founding servers is left, so let them vote: bootstrap restore")

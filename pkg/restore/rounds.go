@@ -66,7 +66,7 @@ func (a *attempt) begin(ctx context.Context, keep bool) (m election.RestoreMessa
 		ask(ctx, a.call(a.notary), a.notary, a.peers(), *own.Decision, lookPatience)
 	}
 	s, surveyed := own.State, uint64(0)
-	m = election.RestoreMessage{Kind: election.MsgPrepare, Slot: s.Slot(), Value: s.Life, Founders: a.fence.N, Forced: a.order.Forced || keep && s.Forced}
+	m = election.RestoreMessage{Kind: election.MsgPrepare, Slot: s.Slot(), Value: s.Life, Founders: a.expected, Forced: a.order.Forced || keep && s.Forced}
 	m.Ballot = election.Ballot{Round: s.Promised.Round + 1, Inst: a.Self.Inst, Run: rand.Text()}
 	for _, h := range a.answers {
 		if surveyed = max(surveyed, h.State.Life.Number); a.member(h.Inst).HW != "" || m.Forced {

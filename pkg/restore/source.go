@@ -81,7 +81,7 @@ func (s *survey) best() (*Source, error) {
 	return nil, nil
 }
 
-// list tells what there is, and who votes.
+// list tells what there is.
 func (s *survey) list(now time.Time) []string {
 	told := []string{"What etcd can be restored from:"}
 	for _, h := range s.answers {

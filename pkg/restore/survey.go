@@ -17,12 +17,12 @@ import (
 
 // survey is what all servers that answer see.
 type survey struct {
-	self    member.Record
-	own     heard
-	answers []heard // own among them
-	members []member.Record
-	inSight []agent.Peer
-	fence   election.Config // N is that of the founding servers
+	self     member.Record
+	own      heard
+	answers  []heard // own among them
+	members  []member.Record
+	inSight  []agent.Peer
+	expected int // founding servers, as those that answer count them
 }
 
 // lookPatience is above what a server takes to find that etcd does not answer.
@@ -31,7 +31,7 @@ const lookPatience = 8 * time.Second
 // survey asks the members, and whoever else is in sight. Without members to go by, answers
 // count unsigned: they only say where snapshots are.
 func (v *Voter) survey(ctx context.Context, n Notary, members []member.Record) (survey, error) {
-	s := survey{self: v.Self, members: slices.Clone(members), inSight: v.Server.InSight(), fence: election.FromSpec(v.Spec)}
+	s := survey{self: v.Self, members: slices.Clone(members), inSight: v.Server.InSight(), expected: election.FromSpec(v.Spec).N}
 	peers := append([]agent.Peer{{Inst: v.Self.Inst, Address: v.Self.Address}}, s.inSight...)
 	for _, m := range members {
 		peers = append(peers, agent.Peer{Inst: m.Inst, Address: m.Address})
@@ -48,7 +48,7 @@ func (v *Voter) survey(ctx context.Context, n Notary, members []member.Record) (
 		}
 		s.answers = append(s.answers, h)
 		if s.votes(h) {
-			s.fence.N = h.Founder
+			s.expected = h.Founder
 		}
 	}
 	slices.SortFunc(s.answers, func(a, b heard) int { return cmp.Compare(a.Name, b.Name) })
@@ -90,16 +90,16 @@ func (s *survey) votes(h heard) bool {
 	return h.Founder > 0 && h.hw != "" && m.HW == h.hw && !m.Extra
 }
 
-func (s *survey) voters() (names []string) {
+func (s *survey) voters() (n int) {
 	for _, h := range s.answers {
 		if s.votes(h) {
-			names = append(names, h.Name)
+			n++
 		}
 	}
-	return names
+	return n
 }
 
-func (s *survey) hasMajority() bool { return len(s.voters()) >= election.Majority(s.fence.N) }
+func (s *survey) hasMajority() bool { return s.voters() >= election.Majority(s.expected) }
 
 func (s *survey) peers() (all []agent.Peer) {
 	for _, h := range s.answers {

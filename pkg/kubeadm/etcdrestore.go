@@ -44,7 +44,7 @@ func (r Restorer) Stop(ctx context.Context) error {
 		return err
 	}
 	var all errgroup.Group
-	// Only etcd has anything to write down. An API server without it would take a minute to end.
+	// Only etcd has anything to write down.
 	for name, grace := range map[string]time.Duration{"kube-apiserver": 0, "kube-controller-manager": 0, "kube-scheduler": 0, "etcd": 5 * time.Second} {
 		all.Go(func() error { return r.Halt(ctx, name, grace) })
 	}

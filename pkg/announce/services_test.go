@@ -95,7 +95,10 @@ func (s *testServer) why(p netip.Prefix) string {
 
 func (r *rack) expectWhy(s *testServer, p netip.Prefix, want string) {
 	r.t.Helper()
-	r.within(5*time.Second, fmt.Sprintf("status says of %s: %q", p, want), func() bool { return strings.Contains(s.why(p), want) && (want != "") == (s.why(p) != "") })
+	r.within(5*time.Second, fmt.Sprintf("status says of %s: %q", p, want), func() bool {
+		planned := slices.ContainsFunc(s.status().Services, func(one ServiceStatus) bool { return one.Prefix == p })
+		return planned && strings.Contains(s.why(p), want) && (want != "") == (s.why(p) != "")
+	})
 }
 
 // TestServices: Elastic IP and Services go over one session, each for reasons of its own.

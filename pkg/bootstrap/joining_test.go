@@ -45,7 +45,7 @@ func TestJoiningServers(t *testing.T) {
 		if !slices.Equal(inits, []string{"cp1"}) || !slices.Equal(joins, []string{"w1", "w8"}) {
 			t.Errorf("kubeadm init ran on %v, join on %v", inits, joins)
 		}
-		if s := w.named("w9"); s.enrolled {
+		if s := w.named("w9"); s.Enrolled() {
 			t.Error("w9 enrolled with a cluster that its user-data does not pin")
 		}
 

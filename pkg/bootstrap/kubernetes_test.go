@@ -22,7 +22,8 @@ func (s *testServer) EnsureAuthorities(void []string) (string, error) {
 }
 func (s *testServer) Keep(pinned string) error {
 	if s.agentCA != "" && s.agentCA != pinned {
-		s.enrolled, s.signs = false, false
+		s.enrolled.Store(false)
+		s.signs.Store(false)
 	}
 	return nil
 }

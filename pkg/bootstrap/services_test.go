@@ -364,7 +364,7 @@ func TestRemovedServerIsSilent(t *testing.T) {
 					t.Fatal(err)
 				}
 				if c.off {
-					w.named("w1").enrolled = c.enrolled
+					w.named("w1").enrolled.Store(c.enrolled)
 					w.boot("w1")
 				} else {
 					w.deleteNode("w1")

@@ -98,8 +98,8 @@ type testServer struct {
 	health       chan bool
 	addresses    []netip.Prefix
 	joinedWith   plan.Join
-	signs        bool
-	enrolled     bool
+	signs        atomic.Bool
+	enrolled     atomic.Bool
 	key          string // of its certificate requests
 	flags        Flags
 	twin         netip.Addr // where a copy of this disk answers
@@ -305,10 +305,10 @@ func (s *testServer) SetFlags(f Flags) {
 
 func (s *testServer) EnsureAgentCA() (string, error)       { return "agent-ca-of-" + s.name, nil }
 func (s *testServer) AgentCA() ([]byte, error)             { return []byte("agent-ca"), nil }
-func (s *testServer) AdoptAgentCA([]byte, string) error    { s.signs = true; return nil }
-func (s *testServer) CanSign() bool                        { return s.signs }
+func (s *testServer) AdoptAgentCA([]byte, string) error    { s.signs.Store(true); return nil }
+func (s *testServer) CanSign() bool                        { return s.signs.Load() }
 func (s *testServer) CSR() ([]byte, error)                 { return []byte(s.inst + "/" + s.key), nil }
-func (s *testServer) Enrolled() bool                       { return s.enrolled }
+func (s *testServer) Enrolled() bool                       { return s.enrolled.Load() }
 func (s *testServer) Receiver() ([]byte, error)            { return []byte(s.inst), nil }
 func (s *testServer) Seal(_, plain []byte) ([]byte, error) { return plain, nil }
 func (s *testServer) Open(sealed []byte) ([]byte, error)   { return sealed, nil }
@@ -316,7 +316,7 @@ func (s *testServer) Lead(pinned string) error {
 	if pinned != "agent-ca-of-"+s.name {
 		return errors.New("another server's agent CA")
 	}
-	s.signs = true
+	s.signs.Store(true)
 	return nil
 }
 func (s *testServer) KeyOf(csr []byte) (string, error) {
@@ -338,6 +338,6 @@ func (s *testServer) Install(e agent.Enrolment, pinned string) error {
 		s.installFails--
 		return errors.New("the answer was lost")
 	}
-	s.enrolled = string(e.Leaf) == s.inst+"/"+s.key
+	s.enrolled.Store(string(e.Leaf) == s.inst+"/"+s.key)
 	return nil
 }

@@ -41,7 +41,7 @@ var errNoKeys = errors.New(layout.Encryption + " is gone, and the API server doe
 
 func (k *Kubeadm) putEncryption(keys encryption.Keys) error {
 	data, err := keys.Configuration()
-	if err != nil {
+	if err = errors.Join(err, os.MkdirAll(k.path(layout.KubernetesPKI), 0o755)); err != nil { // a new server that restores has none
 		return err
 	}
 	return k.put(layout.Encryption, data, 0o600)

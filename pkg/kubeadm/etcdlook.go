@@ -114,7 +114,7 @@ func agreedOn[T any, V comparable](others []T, says func(T) (V, bool)) (none V, 
 
 // damage is in the last words of an etcd that cannot start from its data. A wrong
 // argument or a full disk would not be mended by new data. The list is not complete.
-var damage = regexp.MustCompile(`(?:"level":"(?:fatal|panic)"|panic: ).*?(invalid database|checksum error|crc mismatch|failed to find database snapshot file|raft log corrupted|wal: file not found|freepages: failed|wal: max entry size)`)
+var damage = regexp.MustCompile(`(?:"level":"(?:fatal|panic)"|panic: ).*?(data inconsistency with peers|invalid database|checksum error|crc mismatch|failed to find database snapshot file|raft log corrupted|wal: file not found|freepages: failed|max entry size limit)`)
 
 // etcdDamage reads the end of the log of etcd's last container.
 func (k *Kubeadm) etcdDamage() string {

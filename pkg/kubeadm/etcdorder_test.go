@@ -5,10 +5,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -63,5 +65,18 @@ func TestAgreedOn(t *testing.T) {
 		if _, ok := agreedOn([]byte(others), func(b byte) (byte, bool) { return b, b != '-' }); ok != want {
 			t.Errorf("%s: %t", others, ok)
 		}
+	}
+}
+
+func TestNewServerTakesKeysOfSnapshot(t *testing.T) {
+	k, _ := setUp(t)
+	r, life, keys := Restorer{Kubeadm: k}, election.Life{Snapshot: "5f1c"}, encryption.New()
+	saved := r.saved(life)
+	saved.Write = write
+	if err := errors.Join(saved.putEncryption(keys), r.addKeys(life)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := k.encryptionFile(); err != nil || !reflect.DeepEqual(got, keys) {
+		t.Errorf("the server has other keys than the snapshot: %v", err)
 	}
 }

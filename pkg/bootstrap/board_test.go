@@ -52,6 +52,7 @@ func TestSameButTimes(t *testing.T) {
 		{"read tcp 10.0.0.1:43210->10.0.0.3:6443: connection reset by peer", "read tcp 10.0.0.1:43212->10.0.0.3:6443: connection reset by peer", true},
 		{"no answer within 1m3.5s", "no answer within 998ms", true},
 		{"at 2027-12-18 04:06:34.123 +0000 UTC m=+1.5", "at 2027-12-18 04:06:35 +0000 UTC m=+2.75", true},
+		{"write /etc/.muster-a.yaml-18315: no space left", "write /etc/.muster-a.yaml-326: no space left", true},
 		{"3 of 5 servers", "4 of 5 servers", false},
 		{"connecting to 10.0.0.1:6443", "connecting to 10.0.0.3:6443", false},
 		{"the certificate ended on 2027-12-18", "the certificate ended on 2027-12-19", false},

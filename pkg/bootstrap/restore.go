@@ -98,6 +98,9 @@ func (l *lives) follow(ctx context.Context) error {
 }
 
 func (l *lives) tell(doing string) {
+	if doing != "" {
+		doing += " (since " + l.now().UTC().Format("2006-01-02 15:04:05 UTC") + ")"
+	}
 	if !sameButTimes(doing, l.board.read().Restore) {
 		l.log.Info("restore", "state", cmp.Or(doing, "done"))
 		l.board.change(func(s *member.Status) { s.Restore = doing })
@@ -172,7 +175,7 @@ func (l *lives) awaitDecision(ctx context.Context) (doing string, err error) {
 	if time.Since(l.stopped) >= orderPatience {
 		_, err = l.fabric.Restore.Order(ctx, agent.RestoreOrder{Cancel: true}, true)
 	}
-	return fmt.Sprintf("its etcd is stopped for an order to restore, since %s; an order that is not decided ends after %s, or by bootstrap restore --cancel", day(l.stopped), orderPatience), err
+	return fmt.Sprintf("its etcd is stopped for an order to restore; an order that is not decided ends after %s, or by bootstrap restore --cancel", orderPatience), err
 }
 
 // restore is the part of the server that was decided.

@@ -22,7 +22,11 @@ func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told
 		return nil, errors.New("another order is under way on this server; try again in a minute")
 	}
 	defer v.ordering.Unlock()
-	defer func() { err = errors.Join(err, v.Server.Discard()) }() // it holds every Secret
+	defer func() { // no error: the order may be decided
+		if left := v.Server.Discard(); left != nil {
+			told = append(told, fmt.Sprintf("WARNING: an opened snapshot, with every Secret, is left on this disk; remove it: %v", left))
+		}
+	}()
 	a := attempt{Voter: v, notary: v.Server.Notary(), order: o}
 	if a.survey, err = v.survey(ctx, a.notary, v.Members()); err != nil {
 		return nil, err
@@ -30,7 +34,9 @@ func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told
 	if o.Cancel {
 		return a.cancel(ctx, yes)
 	}
-	a.told = a.list(v.Now())
+	if a.told = a.list(v.Now()); a.own.Role == member.Worker {
+		return a.told, errors.New("a worker cannot restore etcd: run the command on a control plane, or, if none is left, on a new server")
+	}
 	if err = a.alive(a.order.From != ""); err == nil {
 		err = a.open(ctx)
 	}
@@ -59,9 +65,6 @@ func (a *attempt) say(format string, args ...any) {
 
 // open verifies what is to be restored. A new server has members and keys from it.
 func (a *attempt) open(ctx context.Context) error {
-	if a.own.Role == member.Worker {
-		return errors.New("a worker cannot restore etcd: run the command on a control plane, or, if none is left, on a new server")
-	}
 	from, err := a.choose(a.order.From)
 	if err != nil {
 		return err

@@ -43,6 +43,7 @@ type server struct {
 	notary  Notary
 	view    View
 	off     bool
+	stuck   error // why an opened snapshot cannot be removed
 	stopped atomic.Bool
 }
 
@@ -50,7 +51,7 @@ func (s *server) Notary() Notary                              { return s.notary 
 func (s *server) InSight() []agent.Peer                       { return nil }
 func (s *server) Look(context.Context) View                   { return s.view }
 func (s *server) Stop(context.Context) error                  { s.stopped.Store(true); return nil }
-func (s *server) Discard() error                              { return nil }
+func (s *server) Discard() error                              { return s.stuck }
 func (s *server) Changed(context.Context, int64) (int, error) { return 7, nil }
 func (s *server) Open(_ context.Context, from Source, _ []byte) (Unpacked, error) {
 	return Unpacked{Snapshot: from.Snapshot}, nil
@@ -166,6 +167,8 @@ func TestOrder(t *testing.T) {
 		}, 0},
 		{"add --from survivor", usual, func(s servers) { s["cp1"].view.Etcd.Revision = 0 }, 0},
 		{"x1 is restoring etcd already", usual, func(s servers) { s["x1"].view.Restoring = true }, 0},
+		{"remove it: busy] <nil>", usual, func(s servers) { s["cp1"].stuck = errors.New("busy") }, 1},
+		{"a worker cannot", usual, func(s servers) { s["cp1"].view = View{Role: member.Worker, Seen: []string{idOf("cp3")}} }, 0},
 		{"let them vote", forced, nil, 0},
 		{"needs the private key", forced, noMajority, 0},
 		{"DANGER: nobody votes", withKey, noMajority, 1},

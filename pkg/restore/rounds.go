@@ -30,7 +30,7 @@ func (a *attempt) restore(ctx context.Context) error {
 		if m.Kind != election.MsgPrepare && m.Kind != "" {
 			_, _ = a.decide(context.WithoutCancel(ctx), true) // else control planes try it by themselves
 		}
-		return fmt.Errorf("this order was not decided: %w", err)
+		return fmt.Errorf("this order was not decided: %w; no data was replaced; check bootstrap status, then run the command again", err)
 	case m.Keeps():
 		return errors.New("somebody cancelled the order")
 	case m.Value.Token != m.Ballot.Run:

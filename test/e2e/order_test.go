@@ -156,7 +156,7 @@ func (c *formation) sh(s *rig.Server, script string) string {
 	c.t.Helper()
 	out, err := s.Exec(c.ctx, "sh", "-ec", script)
 	if err != nil {
-		c.t.Fatalf("%v\n%s", err, out)
+		c.must(fmt.Errorf("%w\n%s", err, out))
 	}
 	return out
 }

@@ -17,7 +17,7 @@ import (
 
 // No majority of the founding servers is left: first the control planes go, then all servers.
 func TestRecover(t *testing.T) {
-	c := lives(t, shape{controlPlanes: 3, workers: 1, services: true, kubernetes: []string{"encryptSecrets: true"}})
+	c := lives(t, shape{controlPlanes: 3, workers: 1, discovery: 4, services: true, kubernetes: []string{"encryptSecrets: true"}})
 	o, cp1, w1 := c.operator(), c.servers[0], c.servers[3]
 	key, err := age.GenerateX25519Identity()
 	c.must(err)
@@ -40,8 +40,8 @@ func TestRecover(t *testing.T) {
 	c.contains(c.refused(w1, "bootstrap restore"), ".tar.gz.age, on w1", "on a new server")
 	c.bootWithKey(fresh, key)
 	c.awaitSays(fresh, time.Minute, "w1")
-	c.contains(c.refused(fresh, "bootstrap recover"), "--key FILE")
-	c.contains(c.refused(fresh, "bootstrap restore --key /root/key.txt"), "1 of 4 founding servers", "bootstrap recover")
+	c.awaitRefusal(fresh, "bootstrap recover", "--key FILE")
+	c.awaitRefusal(fresh, "bootstrap restore --key /root/key.txt", "1 of 4 founding servers", "bootstrap recover")
 	c.contains(c.restore(fresh, "bootstrap recover --key /root/key.txt --confirm-dead cp1,cp2,cp3"), "in the place of cp1")
 	if answers := v.Stop(); len(answers.Failed()) > 0 {
 		t.Errorf("meanwhile the Service had %s", answers)
@@ -98,7 +98,7 @@ func TestEtcdFaults(t *testing.T) {
 	const db = "/var/lib/etcd/member/snap/db"
 	for i, fault := range []struct{ script, says string }{
 		{inEtcdImage + `run --rm "etcdutl snapshot restore ` + db + ` --skip-hash-check --data-dir /root/other --initial-cluster-token other"; rm -r /var/lib/etcd/member; mv /root/other/member /var/lib/etcd`, "it is of etcd cluster"},
-		{"LC_ALL=C sed -i s/as-it-was-written/as-it-was-flipped/g " + db, "are not those of the others"},
+		{"LC_ALL=C sed -i s/as-it-was-written/as-it-was-flipped/g " + db, "data inconsistency with peers"},
 		{"dd if=/dev/urandom of=" + db + " bs=8k count=1 conv=notrunc", "cannot start from it"},
 	} {
 		t.Run(fault.says, func(t *testing.T) { testOtherData(t, c, c.servers[i], fault.script, fault.says) })
@@ -117,8 +117,8 @@ func TestEtcdFaults(t *testing.T) {
 	c.lose(c.servers...) // the survivor's etcd answers nobody when it is back
 	c.must(cp1.Boot(c.ctx))
 	c.awaitSays(cp1, 2*time.Minute, "etcd has 1 of 3 members")
-	c.contains(c.refused(cp1, "bootstrap restore"), "1 of 3 founding servers", "bootstrap recover")
-	c.restore(cp1, "bootstrap recover --confirm-dead cp2,cp3")
+	c.awaitRefusal(cp1, "bootstrap restore --from survivor", "1 of 3 founding servers", "bootstrap recover")
+	c.restore(cp1, "bootstrap recover --from survivor --confirm-dead cp2,cp3")
 	c.contains(c.kubectl("get", "configmap", "marker", "-o", "yaml"), "as-it-was-written")
 }
 

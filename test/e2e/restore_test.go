@@ -40,6 +40,19 @@ func (c *formation) refused(s *rig.Server, command string) string {
 	return c.sh(s, "code=0; "+command+" 2>&1 || code=$?; test $code = 77")
 }
 
+// awaitRefusal waits for a reason that comes only once the gossip has given the dead up.
+func (c *formation) awaitRefusal(s *rig.Server, command string, reason ...string) {
+	c.t.Helper()
+	var said string
+	c.eventually(time.Minute, command, func() error {
+		if said = c.refused(s, command); !strings.Contains(said, reason[0]) {
+			return errors.New(said)
+		}
+		return nil
+	})
+	c.contains(said, reason...)
+}
+
 // restore gives an order, once its dry run passes, and measures until the endpoint answers.
 func (c *formation) restore(s *rig.Server, command string) (said string) {
 	c.t.Helper()

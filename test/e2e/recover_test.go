@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -43,8 +44,13 @@ func TestRecover(t *testing.T) {
 	c.awaitRefusal(fresh, "bootstrap recover", "--key FILE")
 	c.awaitRefusal(fresh, "bootstrap restore --key /root/key.txt", "1 of 4 founding servers", "bootstrap recover")
 	c.contains(c.restore(fresh, "bootstrap recover --key /root/key.txt --confirm-dead cp1,cp2,cp3"), "in the place of cp1")
-	if answers := v.Stop(); len(answers.Failed()) > 0 {
-		t.Errorf("meanwhile the Service had %s", answers)
+	// Once the API answers, w2 and its pod are younger than what it knows, and that pod ends.
+	back, err := strconv.ParseInt(strings.TrimSpace(c.sh(fresh, "journalctl -u muster -o short-unix | grep -m1 'address added to lo' | cut -d. -f1")), 10, 64)
+	c.must(err)
+	answers := v.Stop()
+	later := answers.After(time.Unix(back, 0))
+	if t.Logf("the Service: %s; since the API answers: %s", answers, later); len(answers.Failed()) > len(later.Failed()) {
+		t.Errorf("requests failed before %s: %+v", time.Unix(back, 0), answers.Failed()[0])
 	}
 	c.servers = []*rig.Server{fresh, w1, c.servers[4]}
 	c.sh(fresh, "kubectl get secret older; bootstrap replace --yes cp2; bootstrap replace --yes cp3")

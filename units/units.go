@@ -38,7 +38,7 @@ func For(move func(text string) string) map[string][]byte {
 //go:embed pods.conf
 var Pods []byte
 
-// AgentLimits is the drop-in that gives the agent's unit its limits to memory where
+// AgentLimits is the drop-in that gives the agent's unit its limits to memory and timers where
 // that came with user-data of an earlier release.
 func AgentLimits() []byte {
 	text, err := files.ReadFile("muster.service")
@@ -47,7 +47,7 @@ func AgentLimits() []byte {
 	}
 	out := "# Written by muster.\n[Service]\n"
 	for line := range strings.Lines(string(text)) {
-		if strings.HasPrefix(line, "Memory") && !strings.HasPrefix(line, "MemoryDeny") {
+		if strings.HasPrefix(line, "Memory") && !strings.HasPrefix(line, "MemoryDeny") || strings.HasPrefix(line, "TimerSlack") {
 			out += line
 		}
 	}

@@ -108,7 +108,7 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitRoutes, "ConditionPathExists=" + layout.Device},
 		{layout.UnitDrive, "ExecStart=" + p.Agent() + " drive"},
 		{layout.UnitDrive, "RuntimeDirectory=" + strings.TrimPrefix(layout.Drive, "/run/")},
-		{layout.UnitAnnounce, "ExecCondition=" + p.Agent() + " fence check-announce"},
+		{layout.UnitAnnounce, "ExecCondition=+" + p.Agent() + " fence check-announce"},
 		{layout.UnitKubeadmInit, "ExecStartPre=" + p.Agent() + " fence check-init"},
 		{layout.UnitKubelet, "ExecStartPre=-/bin/sync --file-system " + layout.Kubernetes + " " + layout.KubeletData},
 		{layout.UnitKubeadmInit, "--config " + layout.InitConfig + " --skip-token-print --skip-certificate-key-print"},

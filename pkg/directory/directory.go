@@ -124,8 +124,8 @@ const (
 	// A few hundred rows: keep little log in memory and on disk.
 	snapshotThreshold, snapshotTrailing = 256, 2048
 	// rolesPeriod is how often the leader of the database replaces a voter that
-	// is away by a spare that is there.
-	rolesPeriod = 10 * time.Second
+	// is away by a spare that is there. Each time, every node opens new connections to all.
+	rolesPeriod = 30 * time.Second
 )
 
 func (c Config) validate() error {

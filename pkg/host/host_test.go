@@ -205,7 +205,7 @@ func TestPrepare(t *testing.T) {
 	for path, want := range map[string]string{
 		"/etc/iproute2/rt_protos.d/muster.conf": "201\tmuster\n",
 		layout.PodScopes:                        string(units.Pods),
-		agentLimits:                             "# Written by muster.\n[Service]\nMemoryHigh=768M\nMemoryMax=1G\n",
+		agentLimits:                             "# Written by muster.\n[Service]\nTimerSlackNSec=3ms\nMemoryHigh=768M\nMemoryMax=1G\n",
 		modulesFile:                             "# Written by muster.\noverlay\nbr_netfilter\n",
 	} {
 		if got, err := os.ReadFile(m.path(path)); err != nil || string(got) != want {

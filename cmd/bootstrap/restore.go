@@ -135,9 +135,7 @@ func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (er
 	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrap.SnapshotPatience)
 	defer cancel()
-	if fmt.Fprintln(s.Err, "Asking all servers."); o.yes {
-		fmt.Fprintln(s.Err, "The decision takes up to a minute, or longer with a large snapshot.")
-	}
+	fmt.Fprintln(s.Err, "Asking all servers. This takes up to a minute, or longer with a large snapshot.")
 	var reply restoreReply
 	if err := service.Client(o.socket).Post(ctx, "/v1/restore", actRequest[agent.RestoreOrder]{actVersion, o.yes, o.RestoreOrder}, &reply); err != nil {
 		return coded(err)

@@ -75,7 +75,7 @@ func (a *attempt) open(ctx context.Context) error {
 	a.life = election.Life{Inst: a.Self.Inst, Name: a.Self.Name, Address: a.Self.Address}
 	if from == nil {
 		a.say("%s restores etcd from its own data.", a.Self.Name)
-		a.say("LOST: what the others wrote without it: the last moment, unless it was off or cut off before them.")
+		a.say("LOST: writes that had not reached this server. If it worked until the end, that is the last moment at most.")
 		return nil
 	}
 	one, err := a.Server.Open(ctx, *from, a.order.Key)
@@ -116,23 +116,39 @@ func (a *attempt) weigh(yes bool) error {
 			return err
 		}
 	}
+	return a.confirmDead(yes)
+}
+
+// confirmDead demands the operator's word that exactly the silent servers are off.
+func (a *attempt) confirmDead(yes bool) error {
 	var dead []string
 	for _, m := range a.silent() {
-		a.say("TAKE THE POWER from %s (%s).", m.Name, m.Address)
 		dead = append(dead, m.Name)
 	}
-	if dead = slices.Compact(dead); len(dead) > 0 {
-		a.say("If they run on where nobody sees them, they are a second cluster with the same addresses and volumes, and all that is written there is lost.")
-	}
-	switch named := slices.Compact(slices.Sorted(slices.Values(a.order.Dead))); {
-	case slices.Equal(named, dead):
-	case len(dead) == 0:
+	dead = slices.Compact(dead)
+	named, names := slices.Compact(slices.Sorted(slices.Values(a.order.Dead))), strings.Join(dead, ",")
+	switch {
+	case len(dead) == 0 && len(named) > 0:
 		return errors.New("all control planes answer: leave out --confirm-dead")
-	case yes || len(named) > 0:
-		return fmt.Errorf("name exactly the servers whose power you took: --confirm-dead %s", strings.Join(dead, ","))
-	default:
-		a.say("Then confirm it with --confirm-dead %s", strings.Join(dead, ","))
+	case len(dead) == 0:
+		return nil
+	case yes && slices.Equal(named, dead):
+		a.say("You have confirmed that these have no power: %s.", names)
+		return nil
 	}
+	for _, m := range a.silent() {
+		a.say("TAKE THE POWER from %s (%s).", m.Name, m.Address)
+	}
+	a.say("If they run on where nobody sees them, they are a second cluster with the same addresses and volumes, and all that is written there is lost.")
+	for _, h := range a.answers {
+		if slices.Contains(named, h.Name) && !slices.Contains(dead, h.Name) {
+			return fmt.Errorf("you named %s, which still answers: check whose power you took; expected %s", h.Name, names)
+		}
+	}
+	if (yes || len(named) > 0) && !slices.Equal(named, dead) {
+		return fmt.Errorf("check that exactly these servers have no power, then name them: --confirm-dead %s", names)
+	}
+	a.say("Then run this command again with --confirm-dead %s --yes", names)
 	return nil
 }
 

@@ -33,7 +33,7 @@ func disaster(ctx context.Context, dir string) error {
 	case err != nil:
 		return err
 	case off:
-		fmt.Printf("%s boot with their old disks. Watch them with bootstrap status, in make shell NAME=cp1.\n", strings.Join(names, " and "))
+		fmt.Printf("%s boot with their old disks. Watch them with bootstrap status, in make shell NAME=cp1.\nIt shows errors for about two minutes. They are back when all are ready and no line says PROBLEM.\n", strings.Join(names, " and "))
 	default:
 		fmt.Printf(`%s have lost their power. kubectl gets no answer; the web server still answers.
 Pretend that they are gone for good, and type:

@@ -85,7 +85,7 @@ func writeTable(w io.Writer, servers []member.Status) error {
 	fmt.Fprintln(table, "NAME\tADDRESS\tROLE\tPHASE\tSINCE\tDECREE\tVOTES\tELASTIC IP\tCERTS END"+title)
 	for _, s := range servers {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n",
-			cluster.Visible(cmp.Or(s.Name, "?")), address(s), cluster.Visible(cmp.Or(string(s.Role), "-")), cluster.Visible(cmp.Or(string(s.Phase), "?")),
+			cluster.Visible(cmp.Or(s.Name, "?")), address(s), cluster.Visible(cmp.Or(string(s.Role), "-")), phaseOf(s),
 			since(s), decree(s.Decree), votes(s.Decree), elasticIPs(s), certificatesEnd(s), spec(s))
 	}
 	if err := table.Flush(); err != nil {
@@ -144,10 +144,11 @@ func writeRemarks(w io.Writer, s member.Status) {
 			fmt.Fprintf(w, "%s: BGP session to %s is %s: %s\n", name, p.Address, sessionState(p, s.Time), oneLine(cmp.Or(p.Reason, "no reason yet")))
 		}
 	}
-	if v := s.Network.Services; v != nil && !v.LostSince.IsZero() {
+	explained := s.Restore != "" || s.Etcd != "" // why its API server is away
+	if v := s.Network.Services; v != nil && !v.LostSince.IsZero() && !explained {
 		fmt.Fprintf(w, "%s: no answer from the Kubernetes API for %s; it announces the Services that it knew before: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
 	}
-	if a := s.Assigning; a != nil && a.Problem != "" {
+	if a := s.Assigning; a != nil && a.Problem != "" && !explained {
 		fmt.Fprintf(w, "%s: has assigned no addresses to Services for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))
 	}
 	if s.Network.OldSpeaker {
@@ -208,6 +209,14 @@ func (w sentences) Write(p []byte) (int, error) {
 var agentStates = map[string]string{
 	member.AgentNext:    "the upgrade starts in a moment",
 	member.AgentFetches: "it is being downloaded",
+}
+
+// phaseOf does not show the last word of a server that no longer answers.
+func phaseOf(s member.Status) string {
+	if !s.SilentSince.IsZero() {
+		return "silent"
+	}
+	return cluster.Visible(cmp.Or(string(s.Phase), "?"))
 }
 
 // revisionOf is the last column: the revision of the spec that a server runs by.

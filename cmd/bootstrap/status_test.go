@@ -241,3 +241,16 @@ func TestServeLocal(t *testing.T) {
 		t.Error("a socket in a directory that is not there")
 	}
 }
+
+func TestTableAfterRestore(t *testing.T) {
+	var out strings.Builder
+	err := writeTable(&out, []member.Status{
+		{Member: member.Member{Name: "cp2", Phase: member.Ready}, SilentSince: time.Unix(1, 0)},
+		{Member: member.Member{Name: "cp3"}, Etcd: "it is a learner", Assigning: &member.AssigningStatus{Problem: "refused"}},
+	})
+	for word, want := range map[string]bool{"silent": true, "ready": false, "learner": true, "refused": false} {
+		if err != nil || strings.Contains(out.String(), word) != want {
+			t.Errorf("expected %q to be shown: %t; %v\n%s", word, want, err, &out)
+		}
+	}
+}

@@ -110,7 +110,7 @@ func (r *etcdRepair) rejoin(ctx context.Context, d election.Decree) error {
 func (r *etcdRepair) tell(err error) {
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("its etcd has lost its data, and joins the others anew: %s; see docs/runbook.md, \"etcd has lost its data\"", err)
+		text = fmt.Sprintf("its etcd has no usable data, and joins the others anew: %s; see docs/runbook.md, \"etcd has lost its data\"", err)
 	}
 	if sameButTimes(text, r.board.read().Etcd) {
 		return

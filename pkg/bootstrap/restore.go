@@ -212,7 +212,7 @@ func (l *lives) yield(ctx context.Context, life election.Life) (doing string, er
 	if l.halted != life.Number && l.joinedUnaware(ctx, life) {
 		return "", nil
 	}
-	doing = fmt.Sprintf("%s has restored etcd without this server, whose own stays down; it joins anew once it reaches a control plane that works (if none is left, run bootstrap restore again)", life.Name)
+	doing = fmt.Sprintf("%s has restored etcd without this server. It keeps its kubelet down, and joins anew by itself once it reaches a control plane that works; if that takes minutes, see docs/restore.md", life.Name)
 	if err := l.halt(ctx, life); err != nil {
 		return doing, err
 	}

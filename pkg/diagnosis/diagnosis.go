@@ -29,6 +29,7 @@ const (
 	NoControlPlane Kind = "no-control-plane"
 	NoMajority     Kind = "etcd-no-majority"
 	EtcdFull       Kind = "etcd-full"
+	Degraded       Kind = "etcd-degraded"
 	Directory      Kind = "directory"
 )
 
@@ -63,6 +64,7 @@ func Of(servers []member.Status, listed bool) (causes []Cause) {
 		if slices.ContainsFunc(planes, func(s member.Status) bool { return etcdOf(s).Full }) {
 			add(EtcdFull, `etcd has no space, so Kubernetes accepts no changes. `+stillWorks+` See docs/runbook.md, "etcd is full".`)
 		}
+		add(Degraded, degraded(planes))
 		if !listed {
 			add(Directory, directory(planes, silent))
 		}
@@ -114,6 +116,31 @@ func majority(planes []member.Status) string {
 	return fmt.Sprintf("etcd has %d of %d members and needs %d, so kubectl gets no answer: %s. %s %s. If they are gone for good, run bootstrap restore on a control plane.", on, len(voters), need, absent(missing), stillWorks, first)
 }
 
+// degraded names the control planes that an etcd with a leader does without. A silent one that
+// it lists may only have lost its agent.
+func degraded(planes []member.Status) string {
+	i := slices.IndexFunc(planes, func(s member.Status) bool { return etcdOf(s).Leader && len(etcdOf(s).Voters) > 0 })
+	if i < 0 {
+		return ""
+	}
+	var missing []string
+	for _, s := range planes {
+		votes := slices.ContainsFunc(etcdOf(planes[i]).Voters, func(v member.EtcdVoter) bool { return v.Address == s.Address })
+		switch {
+		case s.Time.IsZero() && !votes:
+			missing = append(missing, fmt.Sprintf("%s: power it on, or run bootstrap replace %s.", absence(s), s.Name))
+		case s.Etcd != "":
+			missing = append(missing, s.Name+" is joining it anew, which takes a minute or two.")
+		case votes && etcdOf(s).Down && s.Upkeep.State != member.UpkeepRunning:
+			missing = append(missing, "On "+s.Name+" it does not run: unless that server is booting, see crictl ps -a and journalctl -u kubelet there.")
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("etcd works, but without %d of %d control planes. %s", len(missing), len(planes), strings.Join(missing, " "))
+}
+
 // directory is for one that did not list the members.
 func directory(planes, silent []member.Status) string {
 	const meanwhile = "No server can join, and upkeep waits."
@@ -129,17 +156,20 @@ func directory(planes, silent []member.Status) string {
 func absent(servers []member.Status) string {
 	var all []string
 	for _, s := range servers {
-		switch {
-		case !s.Time.IsZero():
-			all = append(all, "the etcd of "+s.Name+" does not run")
-		case s.SilentSince.IsZero():
-			all = append(all, s.Name+" does not answer")
-		default:
-			all = append(all, s.Name+" has been silent since at least "+s.SilentSince.UTC().Format("Jan 2 15:04:05 UTC"))
-		}
+		all = append(all, absence(s))
 	}
 	slices.Sort(all)
 	return strings.Join(all, ", ")
+}
+
+func absence(s member.Status) string {
+	switch {
+	case !s.Time.IsZero():
+		return "the etcd of " + s.Name + " does not run"
+	case s.SilentSince.IsZero():
+		return s.Name + " does not answer"
+	}
+	return s.Name + " has been silent since at least " + s.SilentSince.UTC().Format("Jan 2 15:04:05 UTC")
 }
 
 // clocks names the servers that are more than a minute from the median. All answered within seconds.

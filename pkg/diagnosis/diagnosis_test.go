@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,13 @@ func TestOf(t *testing.T) {
 		}
 	}
 	alone := func(s servers) { off(s[1:3]); s[0].Health.Etcd.Leader = false }
+	voters := func(s servers) {
+		for i := range s {
+			s[i].Address = netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})
+			s[0].Health.Etcd.Voters = append(s[0].Health.Etcd.Voters, member.EtcdVoter{Address: s[i].Address})
+		}
+	}
+	down := func(s servers) { voters(s[:3]); *s[1].Health.Etcd = member.EtcdStatus{Down: true} }
 	for _, row := range []struct {
 		name         string
 		change       func(servers)
@@ -28,7 +36,7 @@ func TestOf(t *testing.T) {
 		{"one is off, and was asked for the members", func(s servers) { off(s[:1]) }, false, "[]", ""},
 		{"an election", func(s servers) { off(s[:1]); s[1].Health.Etcd.Leader, s[2].Health.Etcd.Leader = false, false }, true, "[]", ""},
 		{"earlier agents", func(s servers) { s[0].Health, s[1].Health, s[2].Health = nil, nil, nil }, true, "[]", ""},
-		{"two agents are stopped", func(s servers) { off(s[1:3]) }, true, "[]", ""},
+		{"two agents are stopped", func(s servers) { voters(s[:3]); off(s[1:3]) }, true, "[]", ""},
 		{"two are off", alone, false, "[etcd-no-majority directory]", "etcd has 1 of 3 members and needs 2, so kubectl gets no answer: cp2 has been silent since at least Jan 3 02:10:00 UTC, cp3"},
 		{"one is off, one etcd is down", func(s servers) {
 			off(s[2:3])
@@ -36,6 +44,10 @@ func TestOf(t *testing.T) {
 		}, true, "[etcd-no-majority]", "the etcd of cp2 does not run"},
 		{"all are off", func(s servers) { off(s[:3]) }, false, "[no-control-plane]", "First power them on"},
 		{"a restore", func(s servers) { alone(s); s[0].Restore = "it restores" }, false, "[restore]", "cp1: it restores"},
+		{"after a restore", func(s servers) { voters(s[:1]); off(s[1:3]) }, true, "[etcd-degraded]", "without 2 of 3 control planes. cp2 has been silent since at least Jan 3 02:10:00 UTC: power it on, or run bootstrap replace cp2."},
+		{"one etcd is down", down, true, "[etcd-degraded]", "On cp2 it does not run"},
+		{"one joins anew", func(s servers) { down(s); s[1].Etcd = "a learner" }, true, "[etcd-degraded]", "cp2 is joining"},
+		{"one is being upgraded", func(s servers) { down(s); s[1].Upkeep.State = member.UpkeepRunning }, true, "[]", ""},
 		{"the directory alone", func(servers) {}, false, "[directory]", "Kubernetes does not need it"},
 		{"etcd is full", func(s servers) { s[1].Health.Etcd.Full = true }, true, "[etcd-full]", "no space"},
 		{"a disk is full", func(s servers) { alone(s); s[0].Health.FullDisk = "/var/lib/etcd" }, true, "[disk-full etcd-no-majority]", "cp1: the disk is full at /var/lib/etcd"},

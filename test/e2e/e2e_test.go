@@ -49,6 +49,7 @@ func TestThreeControlPlanesTwoWorkers(t *testing.T) {
 	t.Run("control planes off one after the other", func(t *testing.T) { testOneAfterTheOther(t, c) })
 	t.Run("all off and on again", func(t *testing.T) { testAllOffAndOn(t, c) })
 	t.Run("the firewall off", func(t *testing.T) { testFirewallOff(t, c) })
+	t.Run("two control planes are lost, and etcd is restored", func(t *testing.T) { testSurvivor(t, c) })
 }
 
 // TestOneServer is the smallest cluster, with all that needs one server and no more: its

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -76,15 +77,25 @@ func newDirectoryRigOf(t *testing.T, spec string, ca *identity.Authority, inst s
 			{Decided: election.Value{Kind: election.Go}},
 		},
 	}
+	r.plan = directory.Plan{Bootstrap: true, CAHash: caHash, Address: freeAddress(t)}
+	return r
+}
+
+// givenAddresses are remembered: the kernel may give a port again before its directory listens.
+var givenAddresses sync.Map
+
+func freeAddress(t *testing.T) netip.AddrPort {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.plan = directory.Plan{Bootstrap: true, CAHash: caHash, Address: l.Addr().(*net.TCPAddr).AddrPort()}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
+	defer l.Close()
+	at := l.Addr().(*net.TCPAddr).AddrPort()
+	if _, given := givenAddresses.LoadOrStore(at, true); given {
+		return freeAddress(t)
 	}
-	return r
+	return at
 }
 
 func (r *directoryRig) path(name string) string { return filepath.Join(r.dir, name) }

@@ -116,7 +116,8 @@ func startAPIServer(t *testing.T, bin string) func(...string) (string, error) {
 			t.Fatal(err)
 		}
 	}
-	client, peer, secure := freePort(t), freePort(t), freePort(t)
+	ports := freePorts(t)
+	client, peer, secure := ports[0], ports[1], ports[2]
 	etcd := fmt.Sprintf("http://127.0.0.1:%d", client)
 	run("etcd", "--data-dir", filepath.Join(dir, "etcd"), "--unsafe-no-fsync", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", fmt.Sprintf("http://127.0.0.1:%d", peer))
@@ -142,12 +143,15 @@ func startAPIServer(t *testing.T, bin string) func(...string) (string, error) {
 }
 
 // freePort is one that was free a moment ago.
-func freePort(t *testing.T) int {
+func freePorts(t *testing.T) (ports [3]int) {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for i := range ports {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		ports[i] = l.Addr().(*net.TCPAddr).Port
 	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
+	return ports
 }

@@ -35,6 +35,7 @@ router bgp %d
  bgp listen range fd70::/16 peer-group servers6
  address-family ipv4 unicast
   neighbor servers activate
+  neighbor servers maximum-prefix 10
   maximum-paths 8
  exit-address-family
  address-family ipv6 unicast
@@ -80,10 +81,10 @@ func (r *rack) startFRR(as int, id string, enter ...string) frr {
 	return frr{dir, enter}
 }
 
-func (f frr) show(commands ...string) string {
+func (f frr) run(commands ...string) string {
 	argv := append(slices.Clone(f.enter), "vtysh", "--vty_socket", f.dir)
 	for _, c := range commands {
-		argv = append(argv, "-c", "show "+c)
+		argv = append(argv, "-c", c)
 	}
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {
@@ -91,6 +92,8 @@ func (f frr) show(commands ...string) string {
 	}
 	return string(out)
 }
+
+func (f frr) tables() string { return f.run("show bgp summary", "show bgp ipv4", "show bgp ipv6") }
 
 // hops are the next hops of the paths that the router uses, sorted.
 func (f frr) hops(p netip.Prefix) string {
@@ -104,7 +107,7 @@ func (f frr) hops(p netip.Prefix) string {
 			Nexthops []struct{ IP string }
 		}
 	}
-	if json.Unmarshal([]byte(f.show("bgp "+family+" unicast "+p.String()+" json")), &route) != nil {
+	if json.Unmarshal([]byte(f.run("show bgp "+family+" unicast "+p.String()+" json")), &route) != nil {
 		return "no JSON"
 	}
 	var hops []string
@@ -178,9 +181,7 @@ func TestAnnounceToFRR(t *testing.T) {
 	// After the links are there: now and then zebra misses the address of one that comes
 	// while it starts, and never takes routes over it.
 	first, second := r.startFRR(65530, "169.254.255.1"), r.startFRR(65531, "169.254.255.2", box...)
-	r.dump = func() string {
-		return first.show("bgp summary", "bgp ipv4", "bgp ipv6") + second.show("bgp summary", "bgp ipv4", "bgp ipv6")
-	}
+	r.dump = func() string { return first.tables() + second.tables() }
 	has := func(v4, v6 string) func() bool {
 		return func() bool {
 			return strings.Join(r.hops(eip), " ") == v4 && strings.Join(r.hops(eip6), " ") == v6 && second.hops(eip) == v4 && second.hops(eip6) == v6
@@ -202,6 +203,42 @@ func TestAnnounceToFRR(t *testing.T) {
 		}
 		return true
 	})
+	testServicesAtFRR(r, two, first, second)
+	if !testing.Short() {
+		testDamping(r, two, first, second)
+	}
 	must(t, two.cmd.Process.Signal(syscall.SIGTERM))
 	r.within(time.Second, "speaker terminated: withdrawn", has("", ""))
+}
+
+// testServicesAtFRR: both families arrive, and never the prefix that would end the session.
+func testServicesAtFRR(r *rack, two *testServer, routers ...frr) {
+	six := netip.MustParsePrefix("2604:1380:41::1/128")
+	plan := "services 10 " + six.String()
+	for n := 1; n <= 12; n++ {
+		plan += " " + svc(n).String()
+	}
+	two.tell(plan)
+	for _, f := range routers {
+		r.within(10*time.Second, "the Elastic IP, and nine of twelve Services", func() bool {
+			return f.hops(six) == "fd70:2::1" && f.hops(svc(9)) == "10.70.2.1" && f.hops(svc(10)) == "" && f.hops(eip) == "10.70.2.1"
+		})
+	}
+}
+
+// testDamping follows the runbook to a route that one router suppresses.
+func testDamping(r *rack, two *testServer, damps, other frr) {
+	damps.run("configure", "router bgp", "address-family ipv4 unicast", "bgp dampening 15 750 1500 60")
+	two.tell("port 31999 200")
+	two.tell("services 10 " + svc(20).String() + "=31999")
+	announced := func() bool { return other.hops(svc(20)) != "" }
+	for range 2 {
+		r.within(20*time.Second, "a ready pod", announced)
+		two.tell("port 31999 503")
+		r.within(10*time.Second, "no ready pod", func() bool { return !announced() })
+		two.tell("port 31999 200")
+	}
+	r.within(20*time.Second, "announced, and suppressed", func() bool {
+		return announced() && len(r.hops(svc(20))) == 0 && strings.Contains(damps.run("show bgp ipv4 unicast dampening dampened-paths"), svc(20).String())
+	})
 }

@@ -20,7 +20,7 @@ func TestAnnounceWithinOneAS(t *testing.T) {
 	}
 	startServer(t, "one", serverConfig{Device: d, EIPs: []netip.Prefix{eip, eip6}})
 	router := r.startFRR(65000, "169.254.255.1")
-	r.dump = func() string { return router.show("bgp summary", "bgp ipv4", "bgp ipv6") }
+	r.dump = router.tables
 	r.expectHops(20*time.Second, "the router has the IPv4 address", eip, "10.70.1.1")
 	r.expectHops(20*time.Second, "the router has the IPv6 address", eip6, "fd70:1::1")
 }

@@ -74,7 +74,7 @@ func TestOneServer(t *testing.T) {
 }
 
 func TestOtherShapes(t *testing.T) {
-	for _, s := range []shape{{controlPlanes: 1, workers: 1, stack: rig.DualStack, podNetwork: cluster.PodNetworkFlannel}, {controlPlanes: 3, addons: addOns(false)}} {
+	for _, s := range []shape{{controlPlanes: 1, workers: 1, stack: rig.DualStack, podNetwork: cluster.PodNetworkFlannel, services: true}, {controlPlanes: 3, addons: addOns(false)}} {
 		t.Run(s.String(), func(t *testing.T) {
 			if s.controlPlanes > 1 {
 				long(t, "the others have its parts, 160 s")
@@ -106,6 +106,9 @@ func testFormed(t *testing.T, c *formation, s shape) {
 	}
 	if s.podNetwork != "" {
 		testPodNetwork(t, c)
+	}
+	if s.services && s.stack != rig.IPv4 {
+		c.servesEachFamily()
 	}
 }
 

@@ -31,22 +31,11 @@ func TestFamilies(t *testing.T) {
 	for _, s := range []shape{
 		{controlPlanes: 3, stack: rig.IPv6, services: true, workloads: "all"}, {controlPlanes: 3, workers: 2, stack: rig.DualStack},
 	} {
-		t.Run(s.String(), func(t *testing.T) { testFormation(t, s) })
-	}
-}
-
-func testFormation(t *testing.T, s shape) {
-	c := form(t, s)
-	c.bootAll()
-	c.awaitReady(6 * time.Minute)
-	testNodes(t, c)
-	testEtcd(t, c, s.controlPlanes)
-	testNextHops(t, c, s.controlPlanes)
-	testOneInit(t, c)
-	testListeners(t, c)
-	testFamilies(t, c, s)
-	if s.services {
-		c.servesEachFamily()
+		t.Run(s.String(), func(t *testing.T) {
+			c := form(t, s)
+			c.bootAll()
+			testFormed(t, c, s)
+		})
 	}
 }
 

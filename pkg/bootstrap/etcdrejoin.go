@@ -23,6 +23,7 @@ type etcdRepair struct {
 	turn    *planeTurn
 	held    func() bool // by a restore
 	suspect atomic.Bool
+	cleared atomic.Bool
 }
 
 // How often the data is compared with that of the others: whose it is, and all its keys.
@@ -68,12 +69,17 @@ func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
 	return r.etcd.Differs(ctx, r.self.Node.Private, others, deep)
 }
 
-// differsNow is asked before the Elastic IP is announced, and holds that up for a moment only.
+// differsNow is asked before the Elastic IP is announced. Until one comparison has found
+// nothing, it takes what a large database needs; later it holds the address up for a moment only.
 func (r *etcdRepair) differsNow(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askEach)
+	patience := time.Minute
+	if r.cleared.Load() {
+		patience = askEach
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	differs := r.connected.Load() && hasNode(r.kubeadm) && r.differs(ctx, true) != ""
-	if differs {
+	if r.cleared.Store(!differs); differs {
 		r.suspect.Store(true)
 	}
 	return differs

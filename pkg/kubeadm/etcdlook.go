@@ -77,19 +77,24 @@ func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Ad
 	case mine.Cluster != cluster:
 		return fmt.Sprintf("it is of etcd cluster %s, and the others are of %s", mine.Cluster, cluster)
 	case deep:
-		return e.compare(ctx, own, others, mine.Revision)
+		answers := func(at netip.Addr) bool { return all[1+slices.Index(others, at)].Cluster != "" }
+		return e.compare(ctx, own, others, answers, mine.Revision)
 	}
 	return ""
 }
 
-func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr, revision int64) string {
+func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr, answers func(netip.Addr) bool, revision int64) string {
 	client, err := e.Kubeadm.etcdClient()
 	if err != nil {
 		return ""
 	}
 	defer client.CloseIdleConnections()
+	client.Timeout = time.Minute // it reads the whole database
 	mine, err := etcdGateway{client, etcdBase(own)}.hash(ctx, revision)
 	theirs, ok := agreedOn(others, func(at netip.Addr) (etcdHash, bool) {
+		if !answers(at) { // it would use up the time
+			return etcdHash{}, false
+		}
 		h, err := etcdGateway{client, etcdBase(at)}.hash(ctx, revision)
 		return h, err == nil && h.Compacted == mine.Compacted
 	})

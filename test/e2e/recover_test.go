@@ -109,6 +109,17 @@ func TestEtcdFaults(t *testing.T) {
 	} {
 		t.Run(fault.says, func(t *testing.T) { testOtherData(t, c, c.servers[i], fault.script, fault.says) })
 	}
+	t.Run("keys change under a running etcd", func(t *testing.T) {
+		c.t = t
+		s := c.servers[2]
+		c.sh(s, "for at in $(grep -abo as-it-was-written "+db+" | cut -d: -f1); do printf X | dd of="+db+" bs=1 seek=$at conv=notrunc; done; systemctl restart muster")
+		c.eventually(time.Minute, "the agent to compare", func() error {
+			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'are not those of the others'")
+			return err
+		})
+		c.awaitThree()
+		c.sh(s, "! grep -q Xs-it-was-written "+db)
+	})
 	c.t = t
 	cp1, cp2 := c.servers[0], c.servers[1]
 	for _, action := range []string{"ACTIVATE", "DEACTIVATE"} {

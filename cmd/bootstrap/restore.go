@@ -154,7 +154,7 @@ func (r restoreReply) write(s cli.Streams) (err error) {
 			fmt.Fprintln(sentences{s.Out}, sentence)
 		}
 		if !r.Done && r.Refusal == "" {
-			fmt.Fprintln(s.Out, "Nothing was done: add --yes to do it.")
+			fmt.Fprintln(s.Out, "Nothing was done.")
 		}
 	}
 	if r.Refusal != "" {

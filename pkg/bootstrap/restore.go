@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
@@ -44,6 +43,8 @@ type lives struct {
 
 	resumed election.RestoreSlot // in which the kubelet was last started
 	stopped time.Time
+	doing   string // as status says it
+	since   time.Time
 	halted  uint64 // for this life
 }
 
@@ -80,10 +81,7 @@ func (l *lives) follow(ctx context.Context) error {
 		if errors.Is(err, errAdopted) {
 			return err
 		}
-		if err != nil {
-			doing += ": " + err.Error()
-		}
-		l.tell(doing)
+		l.tell(doing, err)
 		pause := lastPause
 		if doing != "" {
 			pause = askEach
@@ -97,9 +95,15 @@ func (l *lives) follow(ctx context.Context) error {
 	}
 }
 
-func (l *lives) tell(doing string) {
+func (l *lives) tell(doing string, err error) {
+	if doing != l.doing {
+		l.doing, l.since = doing, l.now()
+	}
 	if doing != "" {
-		doing += " (since " + l.now().UTC().Format("2006-01-02 15:04:05 UTC") + ")"
+		doing += " (since " + day(l.since) + ")"
+	}
+	if err != nil {
+		doing += ": " + err.Error()
 	}
 	if !sameButTimes(doing, l.board.read().Restore) {
 		l.log.Info("restore", "state", cmp.Or(doing, "done"))
@@ -184,11 +188,14 @@ func (l *lives) restore(ctx context.Context, life election.Life) (doing string, 
 		if err := l.rebuilder.adopt(ctx, life); err != nil {
 			return "it takes the cluster's keys from the snapshot", err
 		}
-		return strings.TrimSuffix("it restores etcd and builds a control plane around it: "+l.board.read().Problem, ": "), nil
+		if problem := l.board.read().Problem; problem != "" {
+			err = errors.New(problem)
+		}
+		return "it restores etcd and builds a control plane around it", err
 	}
 	if !l.journal.Done(StepLife(life)) {
 		if l.board.read().Restore == "" {
-			l.tell("it restores the data of etcd")
+			l.tell("it restores the data of etcd", nil)
 		}
 		if err := l.rebuilder.restoreData(ctx, life); err != nil {
 			return "it cannot restore the data of etcd; mend this, or run bootstrap restore again with another --from", err

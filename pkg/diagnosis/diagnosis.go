@@ -119,26 +119,30 @@ func majority(planes []member.Status) string {
 // degraded names the control planes that an etcd with a leader does without. A silent one that
 // it lists may only have lost its agent.
 func degraded(planes []member.Status) string {
-	i := slices.IndexFunc(planes, func(s member.Status) bool { return etcdOf(s).Leader && len(etcdOf(s).Voters) > 0 })
-	if i < 0 {
-		return ""
+	var newest member.EtcdStatus // one from before a restore may have a leader too
+	for _, s := range planes {
+		if e := etcdOf(s); e.Leader && len(e.Voters) > 0 && e.Revision >= newest.Revision {
+			newest = e
+		}
 	}
 	var missing []string
 	for _, s := range planes {
-		votes := slices.ContainsFunc(etcdOf(planes[i]).Voters, func(v member.EtcdVoter) bool { return v.Address == s.Address })
+		votes := slices.ContainsFunc(newest.Voters, func(v member.EtcdVoter) bool { return v.Address == s.Address })
 		switch {
 		case s.Time.IsZero() && !votes:
-			missing = append(missing, fmt.Sprintf("%s: power it on, or run bootstrap replace %s.", absence(s), s.Name))
+			missing = append(missing, fmt.Sprintf("%s: if it is off, power it on, or run bootstrap replace %s.", absence(s), s.Name))
 		case s.Etcd != "":
-			missing = append(missing, s.Name+" is joining it anew, which takes a minute or two.")
+			missing = append(missing, s.Name+" is joining it anew; if that takes over two minutes, its own line says why.")
+		case !votes && s.Phase == member.Ready:
+			missing = append(missing, s.Name+` runs, but is no member: see docs/restore.md, "Afterwards".`)
 		case votes && etcdOf(s).Down && s.Upkeep.State != member.UpkeepRunning:
 			missing = append(missing, "On "+s.Name+" it does not run: unless that server is booting, see crictl ps -a and journalctl -u kubelet there.")
 		}
 	}
-	if len(missing) == 0 {
+	if !newest.Leader || len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("etcd works, but without %d of %d control planes. %s", len(missing), len(planes), strings.Join(missing, " "))
+	return fmt.Sprintf("etcd works, but on at most %d of %d control planes. %s", len(planes)-len(missing), len(planes), strings.Join(missing, " "))
 }
 
 // directory is for one that did not list the members.

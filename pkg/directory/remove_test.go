@@ -74,7 +74,7 @@ func trio(t *testing.T) []*host {
 	hosts := form(t, 3)
 	// Three voters: the last one is promoted a moment after it came.
 	for began := time.Now(); len(voters(t, hosts[0])) < 3; {
-		if time.Since(began) > 30*time.Second {
+		if time.Since(began) > 3*rolesPeriod {
 			t.Fatal("the third node does not become a voter")
 		}
 	}

@@ -131,6 +131,9 @@ func (a *attempt) confirmDead(yes bool) error {
 	case len(dead) == 0 && len(named) > 0:
 		return errors.New("all control planes answer: leave out --confirm-dead")
 	case len(dead) == 0:
+		if !yes {
+			a.say("To do it, run this command again with --yes")
+		}
 		return nil
 	case yes && slices.Equal(named, dead):
 		a.say("You have confirmed that these have no power: %s.", names)

@@ -30,7 +30,7 @@ func (a *attempt) restore(ctx context.Context) error {
 		if m.Kind != election.MsgPrepare && m.Kind != "" {
 			_, _ = a.decide(context.WithoutCancel(ctx), true) // else control planes try it by themselves
 		}
-		return fmt.Errorf("this order was not decided: %w; no data was replaced; check bootstrap status, then run the command again", err)
+		return fmt.Errorf("this order was not decided: %w; if bootstrap status shows neither a restore nor a working etcd, give it again", err)
 	case m.Keeps():
 		return errors.New("somebody cancelled the order")
 	case m.Value.Token != m.Ballot.Run:
@@ -48,10 +48,11 @@ func (a *attempt) cancel(ctx context.Context, yes bool) ([]string, error) {
 	if !slices.ContainsFunc(a.answers, func(h heard) bool { return h.State.Stopped }) {
 		return nil, errors.New("no etcd is stopped for an order; a restore that was decided cannot be taken back")
 	}
-	if yes {
-		if _, err := a.decide(ctx, true); err != nil {
-			return nil, fmt.Errorf("the order cannot be ended: %w", err)
-		}
+	if !yes {
+		return []string{"With --yes the order ends without a restore."}, nil
+	}
+	if _, err := a.decide(ctx, true); err != nil {
+		return nil, fmt.Errorf("the order cannot be ended: %w", err)
 	}
 	return []string{"The order ends without a restore, and etcd starts again with its data."}, nil
 }

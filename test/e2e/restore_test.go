@@ -116,7 +116,7 @@ func testSurvivor(t *testing.T, c *formation) {
 	}
 	t.Log(c.sh(cp1, "bootstrap status"))
 	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3"), "survivor, on cp1: revision", "no power: cp2,cp3", "3 of 5 founding servers")
-	c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd works, but without 2 of 3", "bootstrap replace cp2")
+	c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd works, but on at most 1 of 3", "bootstrap replace cp2")
 	c.kubectl("get", "secret", "last-second")
 	if after := c.etcdHeader(cp1); after["cluster_id"] == before["cluster_id"] || after["member_id"] == before["member_id"] || len(after["revision"]) != 13 {
 		t.Errorf("expected new ids and revisions: was %v, is %v", before, after)

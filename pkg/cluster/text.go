@@ -221,10 +221,13 @@ func (m *masks) misled(masked []byte) (wrong []odd) {
 	if len(m.odd) == 0 || yaml.Unmarshal([]byte(blanks), &doc) != nil {
 		return nil
 	}
-	lines := bytes.Split(masked, []byte("\n"))
+	var comments []int // by line, the column at which one begins
+	for line := range strings.SplitSeq(string(masked), "\n") {
+		before, _, _ := strings.Cut(" "+line, " #")
+		comments = append(comments, utf8.RuneCountInString(before)+1)
+	}
 	for _, o := range m.odd {
-		before := string([]rune(string(lines[o.at.line-1]))[:o.at.col-1])
-		if message, _ := o.wrong(false); message != "" && !strings.HasPrefix(before, "#") && !strings.Contains(before, " #") {
+		if message, _ := o.wrong(false); message != "" && o.at.col < comments[o.at.line-1] {
 			wrong = append(wrong, o)
 		}
 	}

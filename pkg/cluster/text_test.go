@@ -202,3 +202,13 @@ func TestWordsOfYAML11(t *testing.T) {
 		t.Errorf("%v (-want +got):\n%s", problems, diff)
 	}
 }
+
+// The line is not read again for each odd byte in it.
+func TestLongLineThatIsNoText(t *testing.T) {
+	const n = 5000
+	masked, m := mask([]byte("a" + strings.Repeat("\xe9", n) + " #\xe9"))
+	var wrong []odd
+	if allocations := testing.AllocsPerRun(1, func() { wrong = m.misled(masked) }); len(wrong) != n || allocations > n/10 {
+		t.Errorf("%d of %d bytes found, with %v allocations", len(wrong), n, allocations)
+	}
+}

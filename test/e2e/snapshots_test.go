@@ -110,7 +110,7 @@ func testS3(t *testing.T, o *operator) {
 	for _, step := range []struct {
 		code int32
 		says string
-	}{{http.StatusForbidden, "answers 403"}, {http.StatusInsufficientStorage, "answers 507"}, {0, "deadline exceeded"}} {
+	}{{http.StatusForbidden, "answers 403"}, {http.StatusInsufficientStorage, "answers 507"}, {0, "timeout awaiting response"}} {
 		answer.Store(step.code)
 		o.awaitSays(o.servers[3], 3*time.Minute, step.says)
 	}

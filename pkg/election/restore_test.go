@@ -186,6 +186,9 @@ func (c restoreCase) search() (worlds, decided int, broken string) {
 }
 
 func TestCheckerRestore(t *testing.T) {
+	if raced {
+		t.Skip("it has one goroutine")
+	}
 	cases := []restoreCase{{n: 2, orders: "r0r1"}, {n: 3, orders: "r0k0"}, {n: 3, orders: "r0r1"}}
 	if *deep {
 		cases = append(cases, restoreCase{n: 1, orders: "r0r1k0"}, restoreCase{n: 2, orders: "r0r2"}, restoreCase{n: 3, orders: "r0k1"}, restoreCase{n: 3, orders: "k0r1"}, restoreCase{n: 2, orders: "r0r1k0"}, restoreCase{n: 3, orders: "r0r3"}, restoreCase{n: 4, orders: "r0r1"})
@@ -209,6 +212,9 @@ func TestCheckerRestore(t *testing.T) {
 
 // Larger clusters and five orders, by random schedules.
 func TestSimulationRestore(t *testing.T) {
+	if raced {
+		t.Skip("it has one goroutine")
+	}
 	schedules, lives := 100, 0
 	if *deep {
 		schedules = 5000

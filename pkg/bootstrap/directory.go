@@ -58,9 +58,9 @@ func (o *ownDirectory) stands(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", err, agent.ErrNotReady)
 	}
-	if found && l.Generation > o.running.Load() {
+	if running := o.running.Load(); found && l.Generation > running {
 		o.heard(l.Generation)
-		return fmt.Errorf("this server drops generation %d of the directory for generation %d: %w", o.running.Load(), l.Generation, agent.ErrNotReady)
+		return fmt.Errorf("this server drops generation %d of the directory for generation %d: %w", running, l.Generation, agent.ErrNotReady)
 	}
 	return nil
 }

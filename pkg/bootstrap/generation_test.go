@@ -294,6 +294,13 @@ func TestRemovedServerTakesNoGeneration(t *testing.T) {
 // A directory of an older generation, even with a majority of its own, gives nobody
 // the keys of the CAs and lets nobody into Kubernetes; what it gave its word for is restored in the one that stands.
 func TestOlderGenerationLetsNobodyIn(t *testing.T) {
+	// A cluster for each: the first question ends the older generation.
+	for _, keys := range []bool{true, false} {
+		testOlderGeneration(t, keys)
+	}
+}
+
+func testOlderGeneration(t *testing.T, keys bool) {
 	inWorld(t, 1, 1, func(t *testing.T, w *world) {
 		w.formBook("cp1", "w1")
 		cp, guest := w.named("cp1"), agent.Caller{Inst: fmt.Sprintf("%032x", 77), HW: fmt.Sprintf("%032x", 78)}
@@ -305,10 +312,12 @@ func TestOlderGenerationLetsNobodyIn(t *testing.T) {
 		at := slices.IndexFunc(w.rows, func(m member.Member) bool { return m.Inst == guest.Inst })
 		w.rows[at].Role = member.ControlPlane
 		w.mu.Unlock()
-		if reply, err := cp.server.Authorities(t.Context(), guest, agent.AuthoritiesRequest{}); err == nil || reply.Sealed != nil || !strings.Contains(err.Error(), "drops generation 0 of the directory for generation 1") {
-			t.Errorf("CA keys by an older generation: %v", err)
-		}
-		if _, err := cp.server.JoinMaterial(t.Context(), guest); err == nil || !strings.Contains(err.Error(), "drops generation 0 of the directory for generation 1") {
+		const why = "drops generation 0 of the directory for generation 1"
+		if keys {
+			if reply, err := cp.server.Authorities(t.Context(), guest, agent.AuthoritiesRequest{}); reply.Sealed != nil || !strings.Contains(fmt.Sprint(err), why) {
+				t.Errorf("CA keys by an older generation: %v", err)
+			}
+		} else if _, err := cp.server.JoinMaterial(t.Context(), guest); !strings.Contains(fmt.Sprint(err), why) {
 			t.Errorf("join material from an older generation: %v", err)
 		}
 		if _, ok := w.book.mirror[guest.Inst]; ok {

@@ -112,7 +112,12 @@ func TestEtcdFaults(t *testing.T) {
 	t.Run("keys change under a running etcd", func(t *testing.T) {
 		c.t = t
 		s := c.servers[2]
-		c.sh(s, "for at in $(grep -abo as-it-was-written "+db+" | cut -d: -f1); do printf X | dd of="+db+" bs=1 seek=$at conv=notrunc; done; systemctl restart muster")
+		c.eventually(time.Minute, "etcd to serve the changed value", func() error { // a new one is not in its file at once
+			c.sh(s, "for at in $(grep -abo as-it-was-written "+db+" | cut -d: -f1); do printf X | dd of="+db+" bs=1 seek=$at conv=notrunc; done")
+			_, err := s.Exec(c.ctx, "sh", "-c", "kubectl get configmap marker -o yaml | grep Xs-it-was-written")
+			return err
+		})
+		c.sh(s, "systemctl restart muster")
 		c.eventually(time.Minute, "the agent to compare", func() error {
 			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'are not those of the others'")
 			return err

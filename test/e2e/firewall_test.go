@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,8 +64,12 @@ func testFirewall(t *testing.T, c *formation) {
 		_, err := c.servers[0].Exec(c.ctx, "kubectl", "apply", "-f", "/run/probe.yaml")
 		return err
 	})
-	c.kubectl("rollout", "status", "daemonset/probe", "--timeout=4s")
-	c.kubectl("-n", "kube-system", "rollout", "status", "deployment/coredns", "--timeout=4s")
+	for namespace, what := range map[string]string{"default": "daemonset/probe", "kube-system": "deployment/coredns"} {
+		c.eventually(3*time.Minute, what+" to run", func() error {
+			_, err := c.rig.Kubectl(c.ctx, "-n", namespace, "rollout", "status", what, "--timeout=4s")
+			return err
+		})
+	}
 
 	t.Run("clients", func(t *testing.T) { testClients(t, c) })
 	t.Run("pods", func(t *testing.T) { testPods(t, c) })
@@ -72,15 +79,12 @@ func testFirewall(t *testing.T, c *formation) {
 // connects tries TCP from an address behind the routers. Only time tells that a
 // packet was dropped. What is said then does not matter; with https curl would call
 // a connection without TLS none.
-func connects(c *formation, from string, to netip.AddrPort, limit time.Duration) bool {
-	c.t.Helper()
+func connects(c *formation, from string, to netip.AddrPort, limit time.Duration) (bool, error) {
 	script := fmt.Sprintf("curl -sk -o /dev/null -m 20 --connect-timeout %v -w '%%{time_connect}' --interface %s http://%s/ || true",
 		limit.Seconds(), from, to)
 	out, err := c.rig.ToR().Exec(c.ctx, "sh", "-c", script)
-	c.must(err)
-	took, err := strconv.ParseFloat(strings.TrimSpace(out), 64)
-	c.must(err)
-	return took > 0
+	took, unread := strconv.ParseFloat(strings.TrimSpace(out), 64)
+	return took > 0, cmp.Or(err, unread)
 }
 
 const passes, refused = 15 * time.Second, 2 * time.Second
@@ -90,8 +94,8 @@ const passes, refused = 15 * time.Second, 2 * time.Second
 func comesThrough(c *formation, from string, to netip.AddrPort) error {
 	c.t.Helper()
 	return c.within(time.Minute, func() error {
-		if !connects(c, from, to, passes) {
-			return fmt.Errorf("no connection from %s to %s", from, to)
+		if connected, err := connects(c, from, to, passes); !connected {
+			return errors.Join(fmt.Errorf("no connection from %s to %s", from, to), err)
 		}
 		return nil
 	})
@@ -111,15 +115,19 @@ func testClients(t *testing.T, c *formation) {
 				guarded = append(guarded, netip.AddrPortFrom(s.Addr, port))
 			}
 		}
+		var trying sync.WaitGroup
 		for _, to := range guarded {
 			// First, so that something answers there when the stranger tries.
 			if err := comesThrough(c, colleague, to); err != nil {
 				t.Errorf("%s: the private network: %v", s.Name, err)
 			}
-			if connects(c, stranger, to, refused) {
-				t.Errorf("%s: a stranger reaches %s", s.Name, to)
-			}
+			trying.Go(func() {
+				if connected, err := connects(c, stranger, to, refused); connected || err != nil {
+					t.Errorf("%s: a stranger reaches %s (%v)", s.Name, to, err)
+				}
+			})
 		}
+		trying.Wait()
 		if err := comesThrough(c, stranger, netip.AddrPortFrom(s.Public, 22)); err != nil {
 			t.Errorf("%s: sshd is shut off: %v", s.Name, err)
 		}

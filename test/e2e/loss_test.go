@@ -75,6 +75,9 @@ func testBesideDead(t *testing.T, c *formation) {
 	c.must(err)
 	c.servers = all
 	c.awaitHops(3*time.Minute, "the route of "+dead.Name+" to come back", all[:3]...)
+	// Its kubelet has backed off from the dead API server, and would hear of no new pod for a minute.
+	_, err = dead.Exec(c.ctx, "systemctl", "restart", "kubelet")
+	c.must(err)
 	c.awaitReady(time.Minute)
 	for _, s := range c.servers {
 		if list := c.statusList(s); len(list) != len(all) {

@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -102,6 +103,23 @@ func corpus(t *testing.T) string {
 		}
 	}
 	return b.String()
+}
+
+// TestThreatModelNamesTests keeps its claims from outliving the tests that show them.
+func TestThreatModelNamesTests(t *testing.T) {
+	page, err := os.ReadFile("../docs/threat-model.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	tests, err := exec.CommandContext(t.Context(), "grep", "-rhoE", "--include=*_test.go", `^func Test\w+\(`, "..").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range regexp.MustCompile(`Test[A-Z]\w+`).FindAllString(string(page), -1) {
+		if !strings.Contains(string(tests), " "+name+"(") {
+			t.Errorf("there is no %s", name)
+		}
+	}
 }
 
 // TestStatusInTheGuide holds the tables of the guide to the form that status

@@ -29,6 +29,7 @@ shellcheck                shellcheck             tests check user-data that is a
 zsh                       zsh                    tests read the completion for it
 fish                      fish                   and let it complete
 mandoc                    mandoc                 tests check the manual page
+swtpm                     swtpm                  tests challenge a TPM
 xorriso                   xorriso                tests write a NoCloud disk
 unshare                   util-linux             tests run in namespaces of their own"
 e2e="$build
@@ -37,6 +38,7 @@ ip                        iproute2               servers hang on network namespa
 bird                      bird2                  the top-of-rack routers
 systemd-nspawn            systemd-container      the servers
 mkfs.ext4                 e2fsprogs              their disks
+swtpm                     swtpm                  their TPMs
 mount                     mount                  their disks
 unshare                   util-linux             their namespaces"
 

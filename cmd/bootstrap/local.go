@@ -50,6 +50,9 @@ func localHandler(server *bootstrap.Server) http.Handler {
 	handleSnapshots(mux, server)
 	handleRestore(mux, server)
 	handleAct(mux, rotateCA, func(ctx context.Context, yes bool, _ struct{}) ([]string, error) { return server.RenewCAs(ctx, yes) })
+	handleAct(mux, rotateAgentCA, func(ctx context.Context, yes bool, _ struct{}) ([]string, error) {
+		return server.RotateAgentCA(ctx, yes)
+	})
 	return mux
 }
 

@@ -10,11 +10,15 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 const approveHelp = `bootstrap approve admits a server that waits for approval.
 
-With a hardware ID, on a control plane: admits that server although the cluster already has
+With a fingerprint, on a control plane: admits the server that has this key to a cluster whose
+door is closed. Take it from bootstrap status on the waiting server.
+
+With a hardware ID, where the door is open: admits that server although the cluster already has
 all the servers that it expects. bootstrap status on a control plane lists those that wait.
 
 With --ca, on the waiting server itself: accepts the formed cluster whose CA has this hash,
@@ -22,11 +26,12 @@ if too few servers are left to confirm it.
 
 Without --yes it only shows what would happen, and the risks.
 
-Usage: bootstrap approve HW [--yes]
+Usage: bootstrap approve FINGERPRINT|HW [--yes]
        bootstrap approve --ca sha256:… [--yes]
 
 Examples:
-  bootstrap approve 4c4c454400513610804cb4c04f4a3132
+  bootstrap approve 5f1c-9a2e-07bd-44c3-e618
+  bootstrap approve 5f1c-9a2e-07bd-44c3-e618 --yes
   bootstrap approve 4c4c454400513610804cb4c04f4a3132 --yes
   bootstrap approve --ca sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 --yes
 
@@ -34,10 +39,11 @@ Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 69 the agent
 directory does not answer, 77 refused, with the reason, or not root.
 `
 
-// approveAct is what approve asks for: one of the two.
+// approveAct is what approve asks for: one of the three.
 type approveAct struct {
-	HW string `json:"hw,omitempty"`
-	CA string `json:"ca,omitempty"`
+	HW          string `json:"hw,omitempty"`
+	CA          string `json:"ca,omitempty"`
+	Fingerprint string `json:"fingerprint,omitempty"`
 }
 
 var approveCommand = act("approve", "admit a server that waits for approval", approveHelp, 1, func(set *flag.FlagSet) func(string) (approveAct, error) {
@@ -45,9 +51,11 @@ var approveCommand = act("approve", "admit a server that waits for approval", ap
 	return func(hw string) (approveAct, error) {
 		switch {
 		case (hw == "") == (*ca == ""):
-			return approveAct{}, errors.New("expected either a hardware ID or --ca")
+			return approveAct{}, errors.New("expected either a fingerprint, a hardware ID or --ca")
+		case member.IsFingerprint(strings.ToLower(hw)):
+			return approveAct{Fingerprint: strings.ToLower(hw)}, nil
 		case hw != "" && (len(hw) != 32 || strings.Trim(hw, "0123456789abcdef") != ""):
-			return approveAct{}, fmt.Errorf("%q is not a hardware ID: 32 hex digits, shown as hw by bootstrap status -o json", hw)
+			return approveAct{}, fmt.Errorf("%q is not a hardware ID: 32 hex digits, shown as hw by bootstrap status -o json; nor a fingerprint, such as 5f1c-9a2e-07bd-44c3-e618", hw)
 		}
 		return approveAct{HW: hw, CA: *ca}, nil
 	}
@@ -122,6 +130,9 @@ func handleMembers(mux *http.ServeMux, server *bootstrap.Server) {
 	handleAct(mux, "approve", func(ctx context.Context, yes bool, act approveAct) ([]string, error) {
 		if act.CA != "" {
 			return server.Approve(ctx, yes, act.CA)
+		}
+		if act.Fingerprint != "" {
+			return server.ApproveKey(ctx, yes, act.Fingerprint)
 		}
 		return server.ApproveServer(ctx, yes, act.HW)
 	})

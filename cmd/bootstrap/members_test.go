@@ -16,8 +16,8 @@ func TestMemberCommands(t *testing.T) {
 		code int
 		text string
 	}{
-		{"approve", cli.Usage, "either a hardware ID or --ca"},
-		{"approve " + hw + " --ca sha256:x", cli.Usage, "either a hardware ID or --ca"},
+		{"approve", cli.Usage, "either a fingerprint, a hardware ID or --ca"},
+		{"approve " + hw + " --ca sha256:x", cli.Usage, "either a fingerprint, a hardware ID or --ca"},
 		{"approve cp4", cli.Usage, "not a hardware ID"},
 		{"remove", cli.Usage, "the member to remove is missing"},
 		{"remove a b", cli.Usage, "unexpected argument"},

@@ -47,11 +47,15 @@ once, on any control plane; bootstrap status asks for it two years before they e
 servers install the new certificates one after the other, in the window of spec.upkeep. It
 says what is left to you: kubeconfigs outside the cluster, and restarting pods.
 
+bootstrap rotate agent-ca replaces the CA by which agents know each other, and, if the door is
+closed, the key of gossip. Run it once, on any control plane, when a removed server or a snapshot
+may be in the wrong hands. It returns at once; bootstrap status shows the progress.
+
 Without --yes it only shows what would happen.
 
 Usage: bootstrap rotate accept|use|forget [--secret FILE] [--yes]
        bootstrap rotate encryption [--yes] [-o text|json]
-       bootstrap rotate ca [--yes]
+       bootstrap rotate ca|agent-ca [--yes]
 
 Examples:
   for s in cp1 cp2 cp3 w1 w2; do ssh root@$s bootstrap rotate accept --yes < k8s-bgp.secret; done
@@ -72,7 +76,7 @@ const (
 )
 
 // These stand in the place of a step, and are about the whole cluster.
-const rotateEncryption, rotateCA = "encryption", "ca"
+const rotateEncryption, rotateCA, rotateAgentCA = "encryption", "ca", "agent-ca"
 
 // rotateOptions are the flags of the command.
 type rotateOptions struct {
@@ -82,7 +86,7 @@ type rotateOptions struct {
 
 var rotateCommand = cli.Command{
 	Name: "rotate", Help: rotateHelp, Words: 1,
-	Summary: "replace the cluster secret, the key of Secrets, or the CAs' certificates",
+	Summary: "replace the cluster secret, the key of Secrets, or a CA",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var o rotateOptions
 		o.flags(set)
@@ -101,11 +105,11 @@ func (o *rotateOptions) run(ctx context.Context, s cli.Streams, words []string) 
 	if s.JSON {
 		return cli.Wrong(errors.New("-o json is for rotate encryption only"))
 	}
-	if step == rotateCA {
-		return runAct(ctx, s.Out, o.socket, rotateCA, o.yes, struct{}{})
+	if step == rotateCA || step == rotateAgentCA {
+		return runAct(ctx, s.Out, o.socket, step, o.yes, struct{}{})
 	}
 	if step != rotateAccept && step != rotateUse && step != rotateForget {
-		return cli.Wrong(fmt.Errorf("expected the step accept, use or forget, or encryption or ca, got %q", step))
+		return cli.Wrong(fmt.Errorf("expected the step accept, use or forget, or encryption, ca or agent-ca, got %q", step))
 	}
 	c, err := readCluster(o.config)
 	if err != nil {

@@ -95,6 +95,7 @@ func writeTable(w io.Writer, servers []member.Status) error {
 		fmt.Fprintln(w, line)
 	}
 	writeClusterUpkeep(sentences{w}, servers)
+	writeDoor(sentences{w}, servers)
 	for _, s := range servers {
 		writeRemarks(sentences{w}, s)
 		writeUpkeep(sentences{w}, s.Name, s)

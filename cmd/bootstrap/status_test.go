@@ -102,7 +102,14 @@ func situations() map[string][]member.Status {
 	spared := serverStatus("cp3", "10.99.14.13", member.ControlPlane, member.Ready, time.Hour, later)
 	spared.Cordoned = true
 	spared.Spared = "revision 4 of the spec has controlPlanes: 1, and this one is more; its pods go first: shop/web-0: the disruption budget web needs 2 healthy pods and has 2 currently"
+	open, closing := serverStatus("cp1", "10.99.14.9", member.ControlPlane, member.Ready, time.Hour, later), leader
+	open.Door = &member.DoorStatus{By: "secret"}
+	closing.Network, closing.Door = member.NetworkStatus{}, &member.DoorStatus{
+		By: "known", Keys: member.KeyState{Serial: 1, Closed: true, Revision: 2, Step: member.KeysAccept}, FoundingUntil: leader.Time.Add(time.Hour), Waiting: "w1, which asks for keys once a minute",
+		Knocks: []member.Knock{{Name: "w7", HW: id("7"), Address: netip.MustParseAddr("10.99.14.77"), Fingerprint: member.Fingerprint("key"), Since: leader.Since, Why: "its invitation is used up, by 5 of 5 servers"}},
+	}
 	return map[string][]member.Status{
+		"open": {open}, "closing": {closing, serverStatus("cp2", "10.99.14.11", member.ControlPlane, member.Ready, time.Hour, later)},
 		"identity": {clone, full}, "spared": {spared},
 		"forming": {cp1, early}, "joining": {leader, joiner, off}, "ready": {ready, worker}, "nobody": nil,
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -19,8 +20,9 @@ var initCommand = cli.Command{
 	Name: "init", Args: "NAME [--dir DIR] [--servers N] [--control-planes K]", Words: cli.Any,
 	Summary: "create a commented cluster file and a secret",
 	Help: `Writes cluster.yaml, with comments, a new random id, and example addresses to
-change, and NAME.secret (0600): the secret that lets servers with this user-data
-join. It never prompts and never overwrites a file.
+change; NAME.secret (0600), the secret with which servers form the cluster; and
+NAME.invite-key (0600), with which you invite later ones. It never prompts and never
+overwrites a file.
 
 Examples:
   userdata init k8s-bgp
@@ -41,7 +43,7 @@ Exit codes: 0 done, 1 a file cannot be written, 64 wrong command line, 65 a file
 	},
 }
 
-// initialise writes both files, or none.
+// initialise writes all files, or none.
 func initialise(s cli.Streams, name, dir string, servers, planes int) error {
 	id, err := cluster.NewID(rand.Reader)
 	if err != nil {
@@ -70,13 +72,20 @@ func initialise(s cli.Streams, name, dir string, servers, planes int) error {
 	if err := create(key, []byte(secret.Reveal()+"\n"), 0o600); err != nil {
 		return err
 	}
-	if err := create(spec, text, 0o644); err != nil {
+	inviteKey := filepath.Join(dir, name+inviteSuffix)
+	public, err := newInviteKey(inviteKey)
+	if err != nil {
 		return errors.Join(err, os.Remove(key))
+	}
+	text = bytes.Replace(text, []byte("# inviters: [] # `userdata inviter` prints a key"), fmt.Appendf(nil, "inviters: [%q] # the public half of %s", public, name+inviteSuffix), 1)
+	if err := create(spec, text, 0o644); err != nil {
+		return errors.Join(err, os.Remove(key), os.Remove(inviteKey))
 	}
 	_, err = fmt.Fprintf(s.Out, `wrote %s: change the lines marked CHANGE
 wrote %s: it goes into user-data; keep it out of version control
+wrote %s: it signs invitations, and stays with you
 next: userdata check -f %s
-`, spec, key, spec)
+`, spec, key, inviteKey, spec)
 	return err
 }
 

@@ -26,7 +26,7 @@ func program() cli.Program {
 	return cli.Program{
 		Name: "userdata", Width: 11, Values: flagValues,
 		Commands: []cli.Command{
-			initCommand, lockCommand, checkCommand, renderCommand, planCommand, diffCommand, showCommand, rotateCommand, schemaCommand, versionCommand,
+			initCommand, lockCommand, checkCommand, renderCommand, planCommand, diffCommand, showCommand, rotateCommand, inviterCommand, schemaCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand(),
 		},
 		Intro: `userdata makes the user-data that turns servers into a Kubernetes cluster.

@@ -17,7 +17,7 @@ import (
 )
 
 var renderCommand = cli.Command{
-	Name: "render", Args: "[-f FILE] [--lock FILE] [--secret FILE] [--api-token FILE] [--format FORMAT] [--join --ca HASH] [...] > user-data", Words: cli.Any,
+	Name: "render", Args: "[-f FILE] [--lock FILE] [--secret FILE] [--api-token FILE] [--format FORMAT] [--join --ca HASH [--for TIME --servers N]] [...] > user-data", Words: cli.Any,
 	Summary: "print the user-data that servers boot with",
 	Help: `Prints user-data: the cluster file with the secret, the fetch script, and the units.
 Paste it into the provider's form or pass it to a command line. It is the same for
@@ -45,7 +45,9 @@ With discovery by packetAPI it also contains the API's token, from --api-token o
 NAME.api-token beside the cluster file. Make the token read-only.
 
 With --join it is for servers that join a formed cluster: they never vote, and accept
-only the cluster with that CA. Founding servers boot without it.
+only the cluster with that CA. Founding servers boot without it. Where the door is
+closed (spec.servers.enrol), --for and --servers add an invitation, signed with
+NAME.invite-key; each run makes a new one, which servers of --per-server share.
 
 Examples:
   userdata render > user-data
@@ -54,6 +56,7 @@ Examples:
   userdata render --per-server servers.txt --output-dir out
   userdata render --per-server servers.txt | jq -r 'select(.server == "cp1").userData'
   userdata render --join --ca sha256:HEX > join-user-data   # bootstrap status -o json shows caHash
+  userdata render --join --ca sha256:HEX --role worker --for 48h --servers 5 > join-user-data
   userdata render -f - --secret /run/secrets/k8s-bgp < cluster.yaml > user-data
 
 Exit codes: 0 done, 1 a file cannot be read or written, or the secret store failed, 64 wrong
@@ -71,6 +74,7 @@ user-data is too large.
 		limit := limitFlag(set)
 		set.BoolVar(&r.join, "join", false, "for servers that join a formed cluster; needs --ca")
 		set.StringVar(&r.ca, "ca", "", "the `hash` of the cluster's CA, sha256: and 64 hex digits; with --join")
+		r.invite.flags(set)
 		set.StringVar(&r.role, "role", "", "for servers of one role: `ROLE` control-plane or worker")
 		set.StringVar(&r.server, "server", "", "for the server with this `hostname` only")
 		set.StringVar(&r.list, "per-server", "", "for each server in a `file` with lines HOSTNAME [ROLE], or in spec.static: spec")
@@ -97,12 +101,13 @@ type renderFlags struct {
 	join                    bool
 	ca                      string
 	role, server, list, dir string
+	invite                  invite
 	options                 userdata.Options
 }
 
 // check refuses a command line that contradicts itself.
 func (r *renderFlags) check() error {
-	if err := checkJoin(r.join, r.ca); err != nil {
+	if err := cmp.Or(checkJoin(r.join, r.ca), r.invite.check(r.join)); err != nil {
 		return err
 	}
 	wrong := func(format string, args ...any) error { return cli.Exit(cli.Usage, fmt.Errorf(format, args...)) }
@@ -199,6 +204,9 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 		}
 	}
 	if err := r.read(ctx, s, r.file, &c); err != nil {
+		return err
+	}
+	if err := r.invite.sign(s, r, &c); err != nil {
 		return err
 	}
 	warnOfReaders(s.Err, c)

@@ -169,5 +169,9 @@ func parsed(where string, data []byte, parse func([]byte) (cluster.Secret, error
 
 // warnOfReaders says once what reading user-data allows (docs/threat-model.md).
 func warnOfReaders(w io.Writer, c cluster.Cluster) {
+	if c.Spec.Servers.Enrol.By == cluster.EnrolKnown {
+		fmt.Fprintf(w, "note: anyone who can read this user-data can pose as a server of %s while it forms, and take a free founding place for 24 hours. Protect it like admin.conf until then\n", c.Metadata.Name)
+		return
+	}
 	fmt.Fprintf(w, "note: anyone who can read this user-data can pose as a server of %s: vote while it forms, and join it, even as a control plane while one is missing. Protect it like admin.conf\n", c.Metadata.Name)
 }

@@ -30,13 +30,17 @@ type Peer struct {
 
 // EnrolRequest asks for a certificate of the agent CA.
 type EnrolRequest struct {
-	CSR []byte `json:"csr"` // PKCS#10, DER
+	CSR   []byte `json:"csr"` // PKCS#10, DER
+	Knock Knock  `json:"knock,omitzero"`
 }
 
 // Enrolment is what a server gets from a control plane when it enrols.
 type Enrolment struct {
-	Leaf []byte `json:"leaf"` // PEM
-	CA   []byte `json:"ca"`   // PEM of the agent CA; the decree pins its hash
+	Leaf []byte          `json:"leaf"` // PEM
+	CA   []byte          `json:"ca"`   // PEM of the agent CA that the decree pins, and of those that followed it
+	Keys member.KeyState `json:"keys,omitzero"`
+	// Challenge comes in place of all that, for the TPM that the request showed.
+	Challenge []byte `json:"challenge,omitempty"`
 }
 
 // RoleRequest asks for a row in the directory.
@@ -150,6 +154,7 @@ type ControlPlane[Who any] interface {
 	Encryption(ctx context.Context, who Who, request EncryptionRequest) (EncryptionReply, error)
 	SetEncryption(ctx context.Context, who Who, request NewEncryption) error
 	Spec(ctx context.Context, who Who, request SpecRequest) (member.Spec, error)
+	Keys(ctx context.Context, who Who, request KeysRequest) (KeysReply, error)
 }
 
 // ErrNotReady says that the server asked cannot answer yet (it is no control

@@ -40,6 +40,7 @@ type Machine struct {
 	Encryption   Encryption
 	Revisions    Revisions
 	Upkeep       Upkeep
+	TPM          TPM
 
 	// Settle finds out which hardware this is and which instance, from the state
 	// on disk; Connect opens what needs to know.
@@ -75,6 +76,7 @@ type Fabric struct {
 	Search  Search
 	Calls   Calls
 	Trust   Trust
+	Keys    MemberKeys
 	State   StateStore
 	Restore RestoreVote
 	// GoStands leaves the mark that the units' checks look for: this GO was
@@ -122,7 +124,7 @@ func New(m Machine) *Agent {
 	clocks := &clocks{session: s, own: m.Clock}
 	fitness := &fitnessWatch{session: s, host: host, clocks: clocks, again: make(chan struct{}, 1)}
 	directory := &ownDirectory{session: s, db: m.Directory, authority: m.Authority, news: make(chan struct{}, 1)}
-	registration := &registration{session: s, journal: m.Journal, directory: directory}
+	registration := &registration{session: s, journal: m.Journal, directory: directory, knocker: &knocker{session: s, tpm: m.TPM}}
 	announcer := &announcer{session: s, speaker: m.Speaker, pods: m.Kubernetes, wake: make(chan struct{}, 1), heard: lastHeard{}}
 	ips := &elasticIPs{session: s, network: m.Network, speaker: m.Speaker, announcer: announcer, health: m.Health, pods: m.Kubernetes}
 	leaving := &leaving{session: s, journal: m.Journal, kubeadm: m.Kubernetes, directory: directory, registration: registration, ips: ips, ordered: make(chan struct{})}
@@ -166,6 +168,7 @@ func New(m Machine) *Agent {
 	}
 	addUpkeep(a)
 	addRestore(a)
+	addDoor(a)
 	return a
 }
 
@@ -176,10 +179,10 @@ func addUpkeep(a *Agent) {
 	server.upkeepServer = &upkeepServer{session: s, directory: server.ownDirectory, kubernetes: a.Kubernetes, upgrades: hands.Upgrades}
 	server.snapshotKeeper = &snapshotKeeper{session: s, store: hands.Snapshots, etcd: hands.Etcd, server: server.upkeepServer, rows: server.knownRows}
 	server.caRenewal = &caRenewal{session: s, cas: hands.CAs, directory: server.ownDirectory, server: server.upkeepServer}
-	a.node.version = &joinVersion{session: s, programs: hands.Programs, upgrades: hands.Upgrades, members: server.members}
+	a.node.version = &joinVersion{session: s, programs: hands.Programs, upgrades: hands.Upgrades, members: server.statusServer.members}
 	a.upkeeper = &upkeeper{
 		session: s, turns: hands.Turns, status: status, kubernetes: a.Kubernetes, server: server.upkeepServer,
-		planeTurn: turn, ips: a.elasticIPs, members: server.members, heard: lastHeard{}, touched: map[string]bool{},
+		planeTurn: turn, ips: a.elasticIPs, members: server.statusServer.members, heard: lastHeard{}, touched: map[string]bool{},
 		tasks: []task{
 			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper},
 			server.caRenewal,
@@ -200,6 +203,14 @@ func addRestore(a *Agent) {
 	}
 	a.etcdRepair = &etcdRepair{session: s, etcd: hands.Etcd, hands: hands.Restorer, kubeadm: a.Kubernetes, turn: a.certificates.turn, held: func() bool { return server.holds() || server.roster.problem.Load() != nil }}
 	a.elasticIPs.differs = a.etcdRepair.differsNow
+}
+
+// addDoor adds the parts that decide who may join, and keep the members' keys.
+func addDoor(a *Agent) {
+	server := a.server
+	door := &doorServer{session: a.session, directory: server.ownDirectory, absences: a.voter.absences, tpm: a.TPM}
+	server.doorServer, server.roleServer.door, server.statusServer.door = door, door, door
+	server.keyKeeper = &keyKeeper{session: a.session, door: door, registration: a.registration, members: server.statusServer.members, begun: make(chan struct{}, 1)}
 }
 
 // silent tells nobody.

@@ -72,6 +72,11 @@ func (s *specServer) apply(ctx context.Context, yes bool, text string, expected 
 	}
 	if r.Refused == "" {
 		var next []string
+		r.Refused, next = doorChange(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return outlook.servers(ctx) })
+		r.Next = append(r.Next, next...)
+	}
+	if r.Refused == "" {
+		var next []string
 		r.Upgrade, r.Refused, next = outlook.order(ctx, was, is, running, rows)
 		r.Next = append(r.Next, next...)
 	}

@@ -29,6 +29,11 @@ type book struct {
 	spec       *member.Spec // of the directory
 	configMaps map[string]versioned
 	vault      vault
+
+	founded    time.Time
+	admissions []member.Admission
+	tpms       map[string]string // by instance
+	reads      int               // of the admissions
 }
 
 // loseDirectory damages all copies.
@@ -205,7 +210,7 @@ func (f fakeDirectory) Records(context.Context) ([]member.Record, error) {
 	defer end()
 	var out []member.Record
 	for _, row := range w.rows {
-		out = append(out, member.Record{Inst: row.Inst, HW: row.HW, Name: row.Name, Address: row.Address, Role: row.Role, Key: w.bound[row.Inst]})
+		out = append(out, member.Record{Inst: row.Inst, HW: row.HW, Name: row.Name, Address: row.Address, Role: row.Role, Key: w.bound[row.Inst], Extra: w.approved[row.HW], TPM: w.book.tpms[row.Inst]})
 	}
 	for _, inst := range w.graves.expelled {
 		out = append(out, member.Record{Inst: inst, Removed: true})

@@ -49,7 +49,16 @@ func (c fakeCalls) Members(ctx context.Context, p agent.Peer) ([]member.Member, 
 	return reach(ctx, c, p, func(s *Server, _ agent.Caller) ([]member.Member, error) { return s.Members(ctx) })
 }
 func (c fakeCalls) ClaimRole(ctx context.Context, p agent.Peer, r agent.RoleRequest) (agent.RoleReply, error) {
-	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.RoleReply, error) { return s.ClaimRole(ctx, from, r) })
+	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.RoleReply, error) {
+		from.Key = c.self.key
+		return s.ClaimRole(ctx, from, r)
+	})
+}
+func (c fakeCalls) Keys(ctx context.Context, p agent.Peer, r agent.KeysRequest) (agent.KeysReply, error) {
+	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.KeysReply, error) {
+		from.Key = c.self.key
+		return s.Keys(ctx, from, r)
+	})
 }
 func (c fakeCalls) ReportPhase(ctx context.Context, p agent.Peer, r agent.PhaseReport) error {
 	_, err := reach(ctx, c, p, func(s *Server, from agent.Caller) (int, error) { return 0, s.ReportPhase(ctx, from, r) })

@@ -87,7 +87,7 @@ func (w *world) powerOn(s *testServer) {
 	if s.expect > 0 {
 		spec.Spec.Servers.Expect = s.expect
 	}
-	spec.Spec.Join.CA = s.joinCA
+	spec.Spec.Join.CA, spec.Spec.Join.Invitation = s.joinCA, s.invitation
 	ctx, stop := context.WithCancel(context.Background())
 	s.done, s.stop, s.health = make(chan error, 1), stop, make(chan bool, 16)
 	w.start(s, s.follows(spec))
@@ -114,7 +114,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 	w.mu.Unlock()
 	m := Machine{
 		Cluster: spec, Log: slog.New(slog.DiscardHandler), Notify: func(string) {}, Now: s.now,
-		Metadata: s, Network: s, Firewall: fakeFirewall{s}, Host: s, Journal: s, Kubernetes: s, Authority: fakeAuthority{s}, Addons: fakeAddons{s}, Assigner: fakeAssigner{}, Directory: fakeDirectory{s}, Speaker: fakeSpeaker{s}, Health: s, Clock: s, Outward: &s.outside, Revisions: fakeRevisions{s, spec}, Encryption: fakeEncryption{s}, Upkeep: s.upkeep(),
+		Metadata: s, Network: s, Firewall: fakeFirewall{s}, Host: s, Journal: s, Kubernetes: s, Authority: fakeAuthority{s}, Addons: fakeAddons{s}, Assigner: fakeAssigner{}, Directory: fakeDirectory{s}, Speaker: fakeSpeaker{s}, Health: s, Clock: s, Outward: &s.outside, Revisions: fakeRevisions{s, spec}, Encryption: fakeEncryption{s}, Upkeep: s.upkeep(), TPM: fakeTPM{s},
 		Settle: func(d device.Device) (Settled, error) {
 			if s.settleFails > 0 {
 				s.settleFails--
@@ -135,7 +135,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 			s.flags.Joining = spec.Spec.Join.CA != ""
 			w.mu.Unlock()
 			w.gossip()
-			return Fabric{Gossip: s, Search: noSearch{}, Calls: fakeCalls{w, s}, Trust: s, State: s, Restore: fakeRestore{fakeUpkeep{s}},
+			return Fabric{Gossip: s, Search: noSearch{}, Calls: fakeCalls{w, s}, Trust: s, Keys: &s.keys, State: s, Restore: fakeRestore{fakeUpkeep{s}},
 				GoStands: func(epoch uint64) error {
 					w.mu.Lock()
 					defer w.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -90,7 +91,7 @@ func TestControlPlanesGetTheKeysOfSecrets(t *testing.T) {
 		w.reborn("cp3")
 		delete(w.book.vault.on, "cp3") // with its disk
 		w.boot("cp3")
-		w.formed(replaceAfter+5*time.Minute, "cp3")
+		w.formed(door.ReplaceAfter+5*time.Minute, "cp3")
 		if now := w.wantOneKey(t, 3); now != first {
 			t.Errorf("after it was reinstalled the key is %s, before %s", now, first)
 		}

@@ -43,7 +43,10 @@ func (r *rebuilder) adopt(ctx context.Context, life election.Life) error {
 	if err := errors.Join(r.journal.Enter(epoch), r.journal.Finish(StepControlPlane), r.journal.Finish(StepRebuild), t.AdoptAgentCA(saved.AgentCA, leader.AgentCAHash)); err != nil {
 		return err
 	}
-	if saved.Spec != nil {
+	if saved.Keys != nil {
+		err = r.fabric.Keys.Import(saved.Keys)
+	}
+	if err == nil && saved.Spec != nil {
 		_, err = r.revisions.Keep(*saved.Spec)
 	}
 	// It signs for itself, as the first control plane did.

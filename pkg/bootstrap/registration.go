@@ -1,10 +1,12 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -30,6 +32,9 @@ type registration struct {
 	*session
 	journal   Journal
 	directory *ownDirectory
+	knocker   *knocker
+	// unapproved says that the last attempt ended at a closed door.
+	unapproved atomic.Bool
 }
 
 // take enrols this server with the agent CA of the decree and gets it a row
@@ -63,6 +68,11 @@ func (r *registration) take(ctx context.Context, work *errgroup.Group, d electio
 // more to say to it: the holder may be gone for good.
 func (r *registration) ofHolder(what string) func() string {
 	return func() string {
+		if r.unapproved.Load() {
+			if key, err := r.key(); err == nil { // not as a control plane says it: anybody may pose as one
+				return "an operator to approve its fingerprint, " + member.Fingerprint(key)
+			}
+		}
 		d, explanation, _ := r.fence.look()
 		if d.Phase != election.PhaseGo || d.Mine || explanation == "" {
 			return what
@@ -71,29 +81,33 @@ func (r *registration) ofHolder(what string) func() string {
 	}
 }
 
-// enrol gets the leaf of the agent CA that the decree pins.
+// enrol gets the leaf of the agent CA that the decree pins, unless this server has one.
 func (r *registration) enrol(ctx context.Context, d election.Decree) error {
-	t := r.fabric.Trust
-	if t.Enrolled() {
+	if r.fabric.Trust.Enrolled() {
 		return nil
 	}
+	return r.certify(ctx, d, r.controlPlanes(d))
+}
+
+// certify gets a leaf of the agent CA that signs now. Who holds that signs for itself.
+func (r *registration) certify(ctx context.Context, d election.Decree, planes []agent.Peer) error {
+	t := r.fabric.Trust
 	csr, err := t.CSR()
 	if err != nil {
 		return Permanent(fmt.Errorf("making a certificate request: %w", err))
 	}
-	var e agent.Enrolment
-	if d.Mine {
+	if d.Mine && r.fabric.Keys.State().CA == 0 {
 		if err := t.Lead(d.Leader.AgentCAHash); err != nil {
 			return Permanent(err)
 		}
+	}
+	var e agent.Enrolment
+	if t.CanSign() {
 		e, err = t.Sign(agent.Caller{Inst: r.self.Inst, HW: r.self.HW, Address: r.self.Node.Private}, csr)
 	} else {
-		err = r.askControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
-			e, err = r.fabric.Calls.Enrol(ctx, p, agent.EnrolRequest{CSR: csr})
-			return err
-		})
+		e, err = r.knocker.enrol(ctx, planes, csr)
 	}
-	if err != nil {
+	if r.unapproved.Store(errors.Is(err, agent.ErrUnapproved)); err != nil {
 		return err
 	}
 	return t.Install(e, d.Leader.AgentCAHash)
@@ -147,6 +161,9 @@ func (r *registration) claim(ctx context.Context, d election.Decree, eligible bo
 	})
 	if err == nil {
 		r.directory.heard(reply.Generation)
+	}
+	if errors.Is(err, agent.ErrUnapproved) { // its admission went with a lost directory, or the door has closed since
+		err = cmp.Or(r.certify(ctx, d, r.controlPlanes(d)), err)
 	}
 	return reply.Role, err
 }

@@ -39,6 +39,7 @@ type Restorer interface {
 type Saved struct {
 	Fence      election.State
 	AgentCA    []byte       // certificate and key
+	Keys       []byte       // the members', where they have changed
 	Spec       *member.Spec // nil before the first apply
 	Members    []member.Record
 	Kubernetes string // version

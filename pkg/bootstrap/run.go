@@ -118,6 +118,7 @@ func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d elect
 	if err != nil {
 		return err
 	}
+	work.Go(func() error { return a.server.keyKeeper.keep(duty) })
 	if err := a.runNode(duty, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}

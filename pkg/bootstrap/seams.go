@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"net/netip"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/device"
@@ -127,6 +128,7 @@ type Directory interface {
 	Rows
 	JoinTurns
 	Specs
+	Admissions
 }
 
 // DirectoryUnit starts and stops it.
@@ -307,6 +309,8 @@ type Authority interface {
 	// WriteLease creates a Lease without version, and replaces one that still has
 	// its version; written is false when another was faster.
 	WriteLease(ctx context.Context, l plan.Lease) (written bool, err error)
+	// Founded is when the cluster was made.
+	Founded(ctx context.Context) (time.Time, error)
 	Mirrored(ctx context.Context) ([]member.Record, error)
 	// Mirror adds and changes records, and takes those of the instances gone away.
 	Mirror(ctx context.Context, records []member.Record, gone ...string) error

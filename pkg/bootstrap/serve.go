@@ -30,6 +30,8 @@ type Server struct {
 	*snapshotKeeper
 	*caRenewal
 	*lives
+	*doorServer
+	*keyKeeper
 }
 
 // roleServer makes other servers members: their certificate of the agent CA, and their row
@@ -39,6 +41,7 @@ type roleServer struct {
 	directory *ownDirectory
 	nodes     Nodes
 	removals  *removals
+	door      *doorServer
 	surplus   *surplus // who asks here and waits for an approval
 	claims    claimOrder
 }
@@ -54,7 +57,14 @@ func (s *roleServer) Enrol(ctx context.Context, from agent.Caller, request agent
 	if d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
 		return agent.Enrolment{}, fmt.Errorf("GO is not decided: %w", agent.ErrNotReady)
 	}
-	if err := s.bindKey(ctx, d, from, request.CSR); err != nil {
+	key, err := s.fabric.Trust.KeyOf(request.CSR)
+	if err != nil {
+		return agent.Enrolment{}, err
+	}
+	if challenge, err := s.door.enrol(ctx, from, key, request.Knock); err != nil || challenge != nil {
+		return agent.Enrolment{Challenge: challenge}, err
+	}
+	if err := s.bindKey(ctx, d, from, key); err != nil {
 		if !errors.Is(err, agent.ErrNotReady) { // said here too: the caller may be the one who poses
 			s.log.Warn("enrolment refused", "inst", from.Inst, "hw", from.HW, "address", from.Address, "error", err)
 		}
@@ -65,17 +75,13 @@ func (s *roleServer) Enrol(ctx context.Context, from agent.Caller, request agent
 }
 
 // bindKey refuses a caller that shows another key than its instance did before.
-func (s *roleServer) bindKey(ctx context.Context, d election.Decree, from agent.Caller, csr []byte) error {
+func (s *roleServer) bindKey(ctx context.Context, d election.Decree, from agent.Caller, key string) error {
 	if from.Inst == d.Leader.Inst {
 		// Its key is bound only when its directory is there; until then anybody
 		// with the secret could be first.
 		return fmt.Errorf("instance %s holds GO and signs for itself; somebody who has the user-data poses as it: %w", from.Inst, agent.ErrRefused)
 	}
 	db, err := s.directory.open()
-	if err != nil {
-		return err
-	}
-	key, err := s.fabric.Trust.KeyOf(csr)
 	if err != nil {
 		return err
 	}
@@ -88,9 +94,14 @@ func (s *roleServer) ClaimRole(ctx context.Context, from agent.Caller, r agent.R
 	if err != nil {
 		return agent.RoleReply{}, err
 	}
-	if err := s.mayClaim(ctx, db, from, r); err != nil {
+	admitted, err := s.door.claim(ctx, from, r)
+	if err == nil {
+		err = s.mayClaim(ctx, db, from, r)
+	}
+	if err != nil {
 		return agent.RoleReply{}, err
 	}
+	r.Eligible, r.Joining = r.Eligible && !admitted.Worker, r.Joining && admitted.By != member.ByFounding
 	if from.Key != "" { // it may have enrolled with a directory that was lost
 		if err := s.bind(ctx, db, from, from.Key); err != nil {
 			return agent.RoleReply{}, err
@@ -113,6 +124,10 @@ func (s *roleServer) ClaimRole(ctx context.Context, from agent.Caller, r agent.R
 		}
 	}
 	role, err := db.ClaimRole(ctx, claim)
+	if errors.Is(err, agent.ErrSurplus) && admitted.By != "" && admitted.By != member.ByFounding { // it needs no second approval
+		claim.Expect = 0
+		role, err = db.ClaimRole(ctx, claim)
+	}
 	if err != nil {
 		switch found, kept := s.removals.succeed(ctx, db, from, r); {
 		case found && kept == nil:

@@ -67,9 +67,13 @@ func (s *session) controlPlanes(d election.Decree) []agent.Peer {
 
 // askControlPlane asks one control plane after the other until one answers.
 func (s *session) askControlPlane(ctx context.Context, d election.Decree, ask func(context.Context, agent.Peer) error) error {
+	return askOne(ctx, s.controlPlanes(d), ask)
+}
+
+func askOne(ctx context.Context, planes []agent.Peer, ask func(context.Context, agent.Peer) error) error {
 	const each = 20 * time.Second
 	var errs []error
-	for _, p := range s.controlPlanes(d) {
+	for _, p := range planes {
 		one, cancel := context.WithTimeout(ctx, each)
 		err := ask(one, p)
 		cancel()

@@ -28,6 +28,7 @@ type statusServer struct {
 	surplus    *surplus
 	absences   *absences
 	roster     *roster
+	door       *doorServer
 	hands      Upkeep
 	origin     atomic.Pointer[string] // what is to be said of this instance's beginning
 }
@@ -50,7 +51,7 @@ func (s *statusServer) Status(ctx context.Context) member.Status {
 		texts = append(texts, *origin)
 	}
 	if s.connected.Load() {
-		status.NodeCA = s.kubernetes.NodeCA()
+		status.NodeCA, status.Door = s.kubernetes.NodeCA(), s.door.status()
 		texts = append(texts, s.fence.problems()...)
 		texts = append(texts, s.surplus.problems(s.now())...)
 		texts = append(texts, s.searchProblems()...)
@@ -76,6 +77,16 @@ func (s *statusServer) Status(ctx context.Context) member.Status {
 		status.Problem += text
 	}
 	return status
+}
+
+// StatusForAnybody is for a caller that has shown no more than the secret. Behind a closed door
+// that is what a server needs to join, or to restore.
+func (s *statusServer) StatusForAnybody(ctx context.Context) member.Status {
+	if !s.connected.Load() || !s.fabric.Keys.State().Closed {
+		return s.Status(ctx)
+	}
+	own := s.board.read()
+	return member.Status{Member: own.Member, Since: own.Since, Time: s.now(), Decree: own.Decree, Door: &member.DoorStatus{Keys: s.fabric.Keys.State()}}
 }
 
 // health is looked at when somebody asks, and costs an idle server nothing.

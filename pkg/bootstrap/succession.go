@@ -11,6 +11,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -116,16 +117,11 @@ func (rm *removals) replaceInTurn(ctx context.Context, db Directory, inst string
 	return rm.removeNode(ctx, db, d)
 }
 
-// replaceAfter is how long a former instance must be out of sight before a reinstalled
-// server takes its place automatically, unless the cluster file says otherwise. A
-// server with much memory reboots in less.
-const replaceAfter = 10 * time.Minute
-
 // reinstalled is what a control plane knows when a server claims the name of a member
 // with the same hardware: it was reinstalled, or says so.
 type reinstalled struct {
 	By    string        // as in the cluster file
-	After time.Duration // 0: replaceAfter
+	After time.Duration // 0: door.ReplaceAfter
 	Old   member.Member
 	// At is the address that the new instance reports, From the one that it calls from.
 	At, From netip.Addr
@@ -136,7 +132,7 @@ type reinstalled struct {
 
 // waitsFor says why the new instance does not get the place yet; "" when it does.
 func (s reinstalled) waitsFor() string {
-	after := cmp.Or(s.After, replaceAfter)
+	after := cmp.Or(s.After, door.ReplaceAfter)
 	byHand := "bootstrap replace " + s.Old.Name + " on a control plane gives it that place"
 	switch {
 	case s.InSight:

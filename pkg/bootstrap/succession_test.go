@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mustermetal/muster/pkg/door"
 )
 
 // awaitProblem waits until a server says what it waits for.
@@ -28,14 +30,14 @@ func TestReplacesItself(t *testing.T) {
 		w.reborn(name)
 		w.boot(name)
 		w.awaitProblem(name, "gets that place automatically once the previous instance")
-		time.Sleep(replaceAfter - time.Since(off) - 10*time.Second) // virtual
+		time.Sleep(door.ReplaceAfter - time.Since(off) - 10*time.Second) // virtual
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("%q left before its time", got)
 		}
 		w.formed(3*time.Minute, all...)
 		took := time.Since(off)
-		if took < replaceAfter || took > replaceAfter+time.Minute {
-			t.Errorf("it is back after %s, expected soon after %s", took, replaceAfter)
+		if took < door.ReplaceAfter || took > door.ReplaceAfter+time.Minute {
+			t.Errorf("it is back after %s, expected soon after %s", took, door.ReplaceAfter)
 		}
 		want := []string{"node " + name}
 		if name[0] == 'c' {
@@ -58,7 +60,7 @@ func TestReplacesItselfLater(t *testing.T) {
 		w.powerOff("cp3")
 		w.reborn("cp2")
 		w.boot("cp2")
-		time.Sleep(replaceAfter) // virtual
+		time.Sleep(door.ReplaceAfter) // virtual
 		w.awaitProblem("cp2", "all other members of etcd are healthy; not yet: cp3")
 		time.Sleep(10 * time.Minute) // virtual
 		if got := w.departedNow(); len(got) > 0 {

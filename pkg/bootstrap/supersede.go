@@ -33,7 +33,11 @@ func (s *fenceServer) Fence(ctx context.Context, from agent.Caller, message []by
 		return nil, err
 	}
 	m.Name = member.NameOf(from.Inst, m.Name)
-	answers, err := s.fence.ask(ctx, election.Sender{Inst: from.Inst, HW: from.HW}, m)
+	sender := election.Sender{Inst: from.Inst, HW: from.HW}
+	if s.fabric.Keys.State().Closed {
+		sender, m = fenceQuestion(m)
+	}
+	answers, err := s.fence.ask(ctx, sender, m)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +68,9 @@ func (s *fenceServer) Approve(ctx context.Context, yes bool, caHash string) ([]s
 // it with yes. In a sealed cluster lost must name the nodes that joined it, all
 // of which are to be reset, or be "none".
 func (s *fenceServer) Supersede(ctx context.Context, yes bool, order election.Supersede, lost string) ([]string, error) {
+	if s.connected.Load() && s.fabric.Keys.State().Closed {
+		return nil, fmt.Errorf("%w: the door is closed, so servers take no votes by the secret any more; bootstrap restore brings a lost control plane back", agent.ErrRefused)
+	}
 	order.LoseCluster = lost != ""
 	told, err := s.act(ctx, order, false)
 	if err != nil {

@@ -68,7 +68,10 @@ func (s *surplus) problems(now time.Time) []string {
 // beside those that are expected, and carries it out with yes.
 func (s *roleServer) ApproveServer(ctx context.Context, yes bool, hw string) ([]string, error) {
 	if s.board.read().Role == member.Worker {
-		return nil, fmt.Errorf("%w: this server is a worker and has no directory: run the command on a control plane", agent.ErrRefused)
+		return nil, errOnWorker
+	}
+	if v, err := s.door.view(ctx, viewAge); err == nil && v.closed {
+		return nil, fmt.Errorf("%w: the door is closed, and anybody can claim a hardware ID: approve the fingerprint that bootstrap status shows on the server that waits", agent.ErrRefused)
 	}
 	rows, err := s.directory.Members(ctx)
 	if err != nil {

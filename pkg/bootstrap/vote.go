@@ -90,6 +90,9 @@ func (v *voter) send(ctx context.Context, to string, m election.Message) ([]elec
 		if err != nil {
 			return nil, fmt.Errorf("answer of %s: %w", p.Address, err)
 		}
+		if v.fabric.Keys.State().Closed && !acknowledges(answer, m) {
+			continue
+		}
 		answer.Name = member.NameOf(from.Inst, answer.Name)
 		out = append(out, election.Received{From: election.Sender{Inst: from.Inst, HW: from.HW}, Message: answer})
 	}

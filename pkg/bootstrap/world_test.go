@@ -68,10 +68,13 @@ type testServer struct {
 	down        atomic.Bool       // what ran was stopped because it is void
 	stands      bool
 	standsEpoch uint64
-	ca          []byte // its own, or the cluster's
-	agentCA     string // that signed its leaf
-	expect      int    // of this server's own user-data, if it is another
-	joinCA      string // of joining user-data
+	ca          []byte         // its own, or the cluster's
+	agentCA     string         // that signed its leaf
+	expect      int            // of this server's own user-data, if it is another
+	joinCA      string         // of joining user-data
+	invitation  cluster.Secret // in it
+	tpm         string         // its endorsement key
+	keys        fakeKeys
 	ownCAs      int    // times that it made or read CAs to lead with
 	origin      string // what is said of this instance's beginning
 	traces      string // of a cluster on its disk
@@ -130,7 +133,7 @@ type testServer struct {
 }
 
 func newWorld(t *testing.T, controlPlanes, workers int) *world {
-	w := &world{t: t, servers: map[string]*testServer{}, bound: map[string]string{}, approved: map[string]bool{}, book: book{mirror: map[string]member.Record{}}}
+	w := &world{t: t, servers: map[string]*testServer{}, bound: map[string]string{}, approved: map[string]bool{}, book: book{mirror: map[string]member.Record{}, tpms: map[string]string{}, founded: time.Now()}}
 	n := controlPlanes + workers
 	w.cluster.Spec = cluster.Spec{
 		ID:      "0123456789abcdef0123456789abcdef",
@@ -280,7 +283,7 @@ func (s *testServer) Peers() []Peer {
 	defer s.world.mu.Unlock()
 	var out []Peer
 	for _, p := range s.world.servers {
-		if p.running {
+		if p.running && (p == s || p.Enrolled() || !s.keys.State().Shut()) {
 			f := p.flags
 			f.Eligible = p.name[0] == 'c'
 			out = append(out, Peer{Inst: p.inst, HW: p.state.Hardware.HW, Address: p.address, Switch: p.device.Switch, Flags: f})

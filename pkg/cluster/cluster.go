@@ -201,6 +201,7 @@ type Servers struct {
 	// is their number: a server that got the user-data by mistake then has no vote.
 	Electors []string `yaml:"electors,omitempty"`
 	Replace  Replace  `yaml:"replace,omitempty"`
+	Enrol    Enrol    `yaml:"enrol,omitempty"`
 }
 
 // Replace says how a reinstalled server gets its former place back: the same hardware,
@@ -229,6 +230,9 @@ type Join struct {
 	// CA is the hash of the cluster CA's public key, as kubeadm pins it: the server
 	// accepts no other cluster. `bootstrap status -o json` shows it as caHash.
 	CA string `yaml:"ca" required:"true" example:"sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"`
+	// Invitation lets the server through a closed door. `userdata render --join --for 48h
+	// --servers 5` signs and adds it.
+	Invitation Secret `yaml:"invitation,omitempty"`
 }
 
 // Eligible selects the servers that may become control planes. At most one field is

@@ -16,6 +16,9 @@ func withDefaults(c Cluster) Cluster {
 	if s.Servers.Workloads == WorkloadsWorkers {
 		s.Servers.Workloads = ""
 	}
+	if s.Servers.Enrol.By == EnrolSecret {
+		s.Servers.Enrol.By = ""
+	}
 	// The DMI UUID survives a new disk; fleets with duplicates say mac.
 	set(&s.Identity.Source, "auto")
 	// A server without NTP must not hold up the rest for ever.

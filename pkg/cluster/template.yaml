@@ -33,6 +33,11 @@ spec:
     @WORKLOADS@
     # Who may become a control plane; leave it out and every server may.
     # eligible: {hostname: "cp-*"} # or {tag: muster-role}, {list: [cp-1, cp-2, cp-3]}
+    # Once the cluster has formed, the secret only lets a server knock. It gets in as known hardware,
+    # with an invitation (`userdata render --join --for 48h --servers 5`) or by `bootstrap approve`.
+    enrol:
+      by: known
+      # inviters: [] # `userdata inviter` prints a key
 
   # Private addresses of some founding servers. One that boots is enough for all to find each other.
   discovery:

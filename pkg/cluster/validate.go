@@ -30,6 +30,7 @@ func (v *validator) validate(server bool) {
 	v.servers()
 	v.eligible(server)
 	v.electors()
+	v.enrol()
 	v.join()
 	v.source()
 	v.discovery()

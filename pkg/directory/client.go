@@ -99,6 +99,24 @@ func (c *Client) Approve(ctx context.Context, hw string) error {
 	return c.call(ctx, pathApprove, approveDoc{HW: hw}, nil)
 }
 
+// Admit writes an admission and binds its key, both or neither, while fewer than limit use the
+// same up; 0 is no limit. Errors: ErrNotAdmitted, ErrInvalid.
+func (c *Client) Admit(ctx context.Context, a member.Admission, key string, limit int) error {
+	return c.call(ctx, pathAdmit, admitDoc{a, key, limit}, nil)
+}
+
+// Admissions returns all.
+func (c *Client) Admissions(ctx context.Context) ([]member.Admission, error) {
+	var reply admissionsList
+	err := c.call(ctx, pathAdmissions, nothing{}, &reply)
+	return reply.Admissions, err
+}
+
+// RecordTPM remembers the first endorsement key of a member. Errors: ErrUnknownMember, ErrInvalid.
+func (c *Client) RecordTPM(ctx context.Context, inst, key string) error {
+	return c.call(ctx, pathTPM, bindDoc{Inst: inst, Key: key}, nil)
+}
+
 // Records returns what must be kept elsewhere to make the directory again.
 func (c *Client) Records(ctx context.Context) ([]member.Record, error) {
 	var reply recordsDoc

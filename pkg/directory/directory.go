@@ -59,6 +59,8 @@ var (
 	// ErrSurplus: the cluster has all the servers that it expects, and nobody
 	// approved one more of this hardware.
 	ErrSurplus = ipc.OfKind(errors.New("one server more than expected"), agent.ErrSurplus)
+	// ErrNotAdmitted: the admission was not written.
+	ErrNotAdmitted = ipc.OfKind(errors.New("the server is not admitted"), agent.ErrRefused)
 	// ErrMustStay: the member must not be removed as things stand.
 	ErrMustStay = ipc.OfKind(errors.New("the member must stay"), agent.ErrRefused)
 	// ErrStale: the spec has another revision than was expected.

@@ -14,18 +14,21 @@ import (
 // Paths on the socket. All are POST with a JSON document each way; docs/formats.md
 // describes them.
 const (
-	pathClaim   = "/v1/claim"
-	pathBind    = "/v1/bind"
-	pathMembers = "/v1/members"
-	pathPhase   = "/v1/phase"
-	pathAcquire = "/v1/join/acquire"
-	pathRenew   = "/v1/join/renew"
-	pathRelease = "/v1/join/release"
-	pathNodes   = "/v1/nodes"
-	pathRemove  = "/v1/remove"
-	pathApprove = "/v1/approve"
-	pathRecords = "/v1/records"
-	pathRestore = "/v1/restore"
+	pathClaim      = "/v1/claim"
+	pathBind       = "/v1/bind"
+	pathMembers    = "/v1/members"
+	pathPhase      = "/v1/phase"
+	pathAcquire    = "/v1/join/acquire"
+	pathRenew      = "/v1/join/renew"
+	pathRelease    = "/v1/join/release"
+	pathNodes      = "/v1/nodes"
+	pathRemove     = "/v1/remove"
+	pathApprove    = "/v1/approve"
+	pathAdmit      = "/v1/admit"
+	pathAdmissions = "/v1/admissions"
+	pathTPM        = "/v1/tpm"
+	pathRecords    = "/v1/records"
+	pathRestore    = "/v1/restore"
 
 	pathSpec        = "/v1/spec"
 	pathSpecWrite   = "/v1/spec/write"
@@ -68,6 +71,14 @@ type (
 	approveDoc struct {
 		HW string `json:"hw"`
 	}
+	admitDoc struct {
+		member.Admission
+		Key   string `json:"key,omitempty"`
+		Limit int    `json:"limit,omitempty"`
+	}
+	admissionsList struct {
+		Admissions []member.Admission `json:"admissions"`
+	}
 	specAsked struct {
 		Known int64 `json:"known"` // the revision whose text the caller has; -1: none
 	}
@@ -92,6 +103,7 @@ var service = ipc.Service{
 		{ErrKeyTaken, "key-taken", http.StatusConflict},
 		{ErrRevoked, "revoked", http.StatusForbidden},
 		{ErrSurplus, "surplus", http.StatusConflict},
+		{ErrNotAdmitted, "not-admitted", http.StatusConflict},
 		{ErrMustStay, "must-stay", http.StatusConflict},
 		{ErrStale, "stale", http.StatusConflict},
 		{ErrLockLost, "lock-lost", http.StatusConflict},
@@ -159,7 +171,21 @@ func (s *store) handler() http.Handler {
 	handle(mux, pathSpecRestore, func(ctx context.Context, spec member.Spec) (nothing, error) {
 		return nothing{}, s.RestoreSpec(ctx, spec)
 	})
+	s.handleDoor(mux)
 	return mux
+}
+
+func (s *store) handleDoor(mux *http.ServeMux) {
+	handle(mux, pathAdmit, func(ctx context.Context, a admitDoc) (nothing, error) {
+		return nothing{}, s.Admit(ctx, a.Admission, a.Key, a.Limit)
+	})
+	handle(mux, pathAdmissions, func(ctx context.Context, _ nothing) (admissionsList, error) {
+		list, err := s.Admissions(ctx)
+		return admissionsList{list}, err
+	})
+	handle(mux, pathTPM, func(ctx context.Context, b bindDoc) (nothing, error) {
+		return nothing{}, s.RecordTPM(ctx, b.Inst, b.Key)
+	})
 }
 
 func handle[Request, Reply any](mux *http.ServeMux, path string, f func(context.Context, Request) (Reply, error)) {

@@ -1,6 +1,7 @@
 package directory
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -17,8 +18,10 @@ func (s *store) Records(ctx context.Context) ([]member.Record, error) {
 		if err != nil {
 			return err
 		}
-		keys, err := s.keys(ctx)
-		if err != nil {
+		keys, errKeys := s.byInst(ctx, `SELECT inst, key FROM enrolment, meta WHERE 1`)
+		tpms, errTPMs := s.byInst(ctx, `SELECT inst, key FROM tpm, meta WHERE 1`)
+		invitations, err := s.byInst(ctx, `SELECT inst, uses FROM admission, meta WHERE way = 'invitation'`)
+		if err = cmp.Or(errKeys, errTPMs, err); err != nil {
 			return err
 		}
 		revoked, err := s.revoked(ctx)
@@ -34,27 +37,23 @@ func (s *store) Records(ctx context.Context) ([]member.Record, error) {
 		for _, r := range revoked {
 			out = append(out, member.Record{Inst: r.Inst, HW: r.HW, Name: r.Name, Address: r.Address, First: r.First, Removed: true})
 		}
+		for i, r := range out {
+			out[i].TPM, out[i].Invitation = tpms[r.Inst], invitations[r.Inst]
+		}
 		return nil
 	})
 	return out, err
 }
 
-// keys returns the key of each instance that enrolled.
-func (s *store) keys(ctx context.Context) (map[string]string, error) {
-	result, err := s.db.QueryContext(ctx, `SELECT enrolment.inst, enrolment.key FROM enrolment, meta WHERE `+isTrue, s.args()...)
-	if err != nil {
-		return nil, err
-	}
-	defer result.Close() //nolint:errcheck // Err is asked below
-	keys := map[string]string{}
-	for result.Next() {
-		var inst, key string
-		if err := result.Scan(&inst, &key); err != nil {
-			return nil, err
-		}
-		keys[inst] = key
-	}
-	return keys, result.Err()
+// byInst reads a query for instances and one word about each.
+func (s *store) byInst(ctx context.Context, query string) (map[string]string, error) {
+	words := map[string]string{}
+	return words, s.each(ctx, query+" AND "+isTrue, func(r *sql.Rows) error {
+		var inst, word string
+		err := r.Scan(&inst, &word)
+		words[inst] = word
+		return err
+	})
 }
 
 // Restore gives rows to members that have none, as they were known elsewhere. It
@@ -131,6 +130,9 @@ SELECT ?4, ?5, ?6, ?7, ?8, meta.epoch FROM meta WHERE ` + isTrue + ` ON CONFLICT
 
 // insert writes one record, if neither instance nor name have a row.
 func (s *store) insert(ctx context.Context, to execer, r member.Record) error {
+	if err := s.insertDoor(ctx, to, r); err != nil {
+		return err
+	}
 	if r.Removed {
 		if _, err := to.ExecContext(ctx, removedStatement, s.args(r.Inst, r.HW, r.Name, r.Address.String(), number(r.First))...); err != nil {
 			return err

@@ -77,6 +77,9 @@ func createSchema(ctx context.Context, db *sql.DB, right Right, rows []member.Re
 			return fmt.Errorf("create tables: %w", err)
 		}
 	}
+	if err := addDoorTables(ctx, tx); err != nil {
+		return fmt.Errorf("create tables: %w", err)
+	}
 	if _, err := tx.ExecContext(ctx, `INSERT INTO meta VALUES (1, ?, ?, ?, ?, ?)`,
 		int64(schemaVersion), right.specID, int64(right.epoch), int64(right.generation), right.caHash); err != nil {
 		return fmt.Errorf("write meta: %w", err)

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -37,6 +38,10 @@ type Config struct {
 	Key   []byte // AES-256, 32 bytes
 	// Accept are further keys that others may use, while the key changes.
 	Accept [][]byte
+	// Knock are keys that let a server see the members, and no more.
+	Knock [][]byte
+	// Member knows the members, for those among them that have only such a key.
+	Member func(inst string) (Peer, bool)
 	Flags  Flags  // what is known at the start
 	Switch string // SwitchTag of this server's
 	Logger *slog.Logger
@@ -72,7 +77,10 @@ type Peer struct {
 type Group struct {
 	config  Config
 	list    *memberlist.Memberlist
+	keyring *memberlist.Keyring
+	knock   atomic.Pointer[knockKeys]
 	changes chan struct{}
+	rekeyed chan struct{} // another key is used
 	log     *logWriter
 	dials   sync.WaitGroup
 	left    sync.Once
@@ -80,6 +88,7 @@ type Group struct {
 	mu       sync.Mutex
 	flags    Flags
 	peers    map[string]Peer
+	guests   map[string]guest
 	reported map[Conflict]bool
 	dialing  map[netip.Addr]bool
 	updating sync.Mutex // one change of flags at a time, so that the last one wins
@@ -108,6 +117,8 @@ func Join(ctx context.Context, config Config) (*Group, error) {
 		log:      &logWriter{log: config.Logger},
 		flags:    config.Flags,
 		peers:    map[string]Peer{},
+		rekeyed:  make(chan struct{}, 1),
+		guests:   map[string]guest{},
 		reported: map[Conflict]bool{},
 		dialing:  map[netip.Addr]bool{},
 	}
@@ -116,7 +127,7 @@ func Join(ctx context.Context, config Config) (*Group, error) {
 		return nil, err
 	}
 	if mc.Transport == nil {
-		if mc.Transport, err = listen(g.config, mc.Logger); err != nil {
+		if mc.Transport, err = listen(g, mc.Logger); err != nil {
 			return nil, err
 		}
 	}
@@ -163,7 +174,12 @@ func (g *Group) memberlistConfig() (*memberlist.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gossip: its keys: %w", err)
 	}
-	c.Keyring = keys
+	knock, err := newKnockKeys(g.config.Knock)
+	if err != nil {
+		return nil, fmt.Errorf("gossip: its keys: %w", err)
+	}
+	c.Keyring, g.keyring = keys, keys
+	g.knock.Store(&knock)
 	// Alive messages are small and encrypted bytes do not shrink; off, joining
 	// 100 servers costs half the CPU (measured with memberlist 0.7.0).
 	c.EnableCompression = false
@@ -196,6 +212,11 @@ func (g *Group) Peers() []Peer {
 	peers := make([]Peer, 0, len(g.peers))
 	for _, p := range g.peers {
 		peers = append(peers, p)
+	}
+	for inst, one := range g.guests {
+		if _, there := g.peers[inst]; !there {
+			peers = append(peers, one.Peer)
+		}
 	}
 	slices.SortFunc(peers, func(a, b Peer) int { return cmp.Compare(a.Inst, b.Inst) })
 	return peers

@@ -26,10 +26,12 @@ const (
 	largestView = 2 << 20
 )
 
-// transport is memberlist's own, with limits to who connects.
+// transport is memberlist's own, with limits to who connects, and without those who only knock.
 type transport struct {
 	*memberlist.NetTransport
+	group    *Group
 	limit    *limit.Port
+	packets  chan *memberlist.Packet
 	admitted chan net.Conn
 	ended    chan struct{}
 	end      func()
@@ -37,16 +39,18 @@ type transport struct {
 }
 
 // listen opens the port.
-func listen(config Config, logger *log.Logger) (*transport, error) {
+func listen(g *Group, logger *log.Logger) (*transport, error) {
+	config := g.config
 	inner, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{config.Address.String()}, BindPort: int(config.Port), Logger: logger,
 	})
 	if err != nil {
 		return nil, bindError(config, err)
 	}
-	t := &transport{NetTransport: inner, limit: limit.New(streamsPerPeer, streams, config.Logger), admitted: make(chan net.Conn), ended: make(chan struct{})}
+	t := &transport{NetTransport: inner, group: g, packets: make(chan *memberlist.Packet), limit: limit.New(streamsPerPeer, streams, config.Logger), admitted: make(chan net.Conn), ended: make(chan struct{})}
 	t.end = sync.OnceFunc(func() { close(t.ended) })
 	t.work.Go(t.admit)
+	t.work.Go(t.sort)
 	return t, nil
 }
 
@@ -58,16 +62,50 @@ func (t *transport) admit() {
 			if c = t.limit.Admit(c); c == nil {
 				continue
 			}
+			go t.hand(&limitedConn{Conn: c, left: largestView})
+		case <-t.ended:
+			return
+		}
+	}
+}
+
+// hand gives memberlist a connection that is no knock.
+func (t *transport) hand(c net.Conn) {
+	if keys := *t.group.knock.Load(); len(keys) > 0 {
+		if c = t.group.knockStream(keys, c); c == nil {
+			return
+		}
+	}
+	select {
+	case t.admitted <- c:
+	case <-t.ended:
+		_ = c.Close()
+	}
+}
+
+// sort does the same with packets, until Shutdown.
+func (t *transport) sort() {
+	for {
+		select {
+		case p := <-t.NetTransport.PacketCh():
+			if reply, knock := t.group.knockPacket(*t.group.knock.Load(), p); knock {
+				if reply != nil {
+					_, _ = t.WriteTo(reply, p.From.String()) // it asks again
+				}
+				continue
+			}
 			select {
-			case t.admitted <- &limitedConn{Conn: c, left: largestView}:
+			case t.packets <- p:
 			case <-t.ended:
-				_ = c.Close()
 			}
 		case <-t.ended:
 			return
 		}
 	}
 }
+
+// PacketCh implements memberlist.Transport.
+func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 
 // StreamCh implements memberlist.Transport.
 func (t *transport) StreamCh() <-chan net.Conn { return t.admitted }

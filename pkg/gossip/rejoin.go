@@ -52,6 +52,13 @@ func (g *Group) pause(ctx context.Context, wait time.Duration, news <-chan struc
 			return ctx.Err()
 		case <-over:
 			return nil
+		case <-g.rekeyed:
+			// A server that has knocked knows the members, but they do not know it.
+			others := slices.DeleteFunc(g.Peers(), func(p Peer) bool { return p.Inst == g.config.Inst })
+			rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
+			for _, p := range others[:min(len(others), 3)] {
+				g.dial(p.Address)
+			}
 		case <-news:
 			if len(g.Peers()) < 2 {
 				return nil

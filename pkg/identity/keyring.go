@@ -1,10 +1,12 @@
 package identity
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 )
@@ -17,9 +19,10 @@ type Keyring struct {
 }
 
 type trust struct {
-	cert  *tls.Certificate
-	roots *x509.CertPool
-	inst  string
+	cert    *tls.Certificate
+	roots   *x509.CertPool
+	issuers [][]byte // subjects of the roots, in their order
+	inst    string
 }
 
 // NewKeyring returns a keyring, or an error when the certificate does not come
@@ -59,6 +62,7 @@ func (k *Keyring) Replace(cert tls.Certificate, roots ...*x509.Certificate) erro
 	next := &trust{cert: &cert, roots: x509.NewCertPool()}
 	for _, root := range roots {
 		next.roots.AddCert(root)
+		next.issuers = append(next.issuers, root.RawSubject)
 	}
 	if next.inst, _, err = namesOf(leaf); err != nil {
 		return fmt.Errorf("own certificate: %w", err)
@@ -68,6 +72,20 @@ func (k *Keyring) Replace(cert tls.Certificate, roots ...*x509.Certificate) erro
 	}
 	k.current.Store(next)
 	return nil
+}
+
+// Take is Replace with what another keyring has.
+func (k *Keyring) Take(other *Keyring) { k.current.Store(other.current.Load()) }
+
+// Stale says that the certificate is not of the first root.
+func (k *Keyring) Stale() bool {
+	t := k.current.Load()
+	return !bytes.Equal(t.cert.Leaf.RawIssuer, t.issuers[0])
+}
+
+// Believes says whether the root that a connection was verified with is still trusted.
+func (k *Keyring) Believes(cs tls.ConnectionState) bool {
+	return slices.ContainsFunc(k.current.Load().issuers, func(root []byte) bool { return bytes.Equal(root, cs.PeerCertificates[0].RawIssuer) })
 }
 
 // Inst returns the instance that the current certificate names.

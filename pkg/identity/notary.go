@@ -1,24 +1,30 @@
 package identity
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/ed25519"
+	"crypto/sha256"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // Notary signs and checks statements that are passed on and stored, where TLS proves nothing.
 // All are by the agent CA and its leaves, so the secret of the user-data makes none.
 type Notary struct {
-	root *x509.Certificate
-	ca   *Authority // nil on a worker
-	ring *Keyring   // nil on a server that has not enrolled
+	// Settled is the sha256 of a statement that counts although its CA was replaced.
+	Settled []byte
+
+	roots []*x509.Certificate
+	ca    *Authority // nil on a worker
+	ring  *Keyring   // nil on a server that has not enrolled
 }
 
-// ParseNotary reads the PEM files of a server. Only the root must be there.
+// ParseNotary reads the PEM files of a server. Only root must be there; the first of its CAs signs.
 func ParseNotary(root, caKey, leaf, leafKey []byte) (n Notary, err error) {
-	n.root, err = ParseCertificate(root)
+	n.roots, err = parseRoots(root)
 	if err == nil && caKey != nil {
 		n.ca, err = ParseAuthority(root, caKey)
 	}
@@ -42,12 +48,13 @@ func (n Notary) Sign(body []byte) []byte {
 
 // Signer is the member that signed.
 func (n Notary) Signer(body, signature []byte) (inst, hw string, err error) {
-	if len(signature) <= ed25519.SignatureSize || n.root == nil {
+	if len(signature) <= ed25519.SignatureSize || n.roots == nil {
 		return "", "", errors.New("it is not signed by a known member")
 	}
 	leaf, err := x509.ParseCertificate(signature[ed25519.SignatureSize:])
 	if err == nil {
-		err = cmp.Or(leaf.CheckSignatureFrom(n.root), leaf.CheckSignature(x509.PureEd25519, statement(body), signature[:ed25519.SignatureSize]))
+		issuer := n.roots[max(slices.IndexFunc(n.roots, func(r *x509.Certificate) bool { return bytes.Equal(r.RawSubject, leaf.RawIssuer) }), 0)]
+		err = cmp.Or(leaf.CheckSignatureFrom(issuer), leaf.CheckSignature(x509.PureEd25519, statement(body), signature[:ed25519.SignatureSize]))
 	}
 	if err != nil {
 		return "", "", fmt.Errorf("it is not signed by a member: %w", err)
@@ -65,7 +72,15 @@ func (n Notary) Endorse(body []byte) []byte {
 
 // Endorsed checks that.
 func (n Notary) Endorsed(body, signature []byte) bool {
-	return n.root != nil && n.root.CheckSignature(x509.PureEd25519, statement(body), signature) == nil
+	return slices.ContainsFunc(n.roots, func(r *x509.Certificate) bool {
+		return r.CheckSignature(x509.PureEd25519, statement(body), signature) == nil
+	})
+}
+
+// Stands says that a statement needs no signature any more.
+func (n Notary) Stands(body []byte) bool {
+	sum := sha256.Sum256(body)
+	return bytes.Equal(sum[:], n.Settled)
 }
 
 // Keyring has the same certificate for TLS; nil without one.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -143,4 +144,16 @@ func (a *API) ClusterNodes(ctx context.Context) ([]plan.ClusterNode, error) {
 		out = append(out, plan.ClusterNode{Name: n.Name, Address: n.InternalIP, ControlPlane: n.ControlPlane})
 	}
 	return out, nil
+}
+
+// Founded is when kubeadm init made the cluster: nobody can delete its first namespace.
+func (k *Kubeadm) Founded(ctx context.Context) (time.Time, error) {
+	var namespace struct {
+		Metadata struct{ CreationTimestamp time.Time }
+	}
+	api, err := k.admin()
+	if err == nil {
+		err = api.Call(ctx, http.MethodGet, kubeapi.At("/api/v1/namespaces/kube-system"), nil, &namespace)
+	}
+	return namespace.Metadata.CreationTimestamp, err
 }

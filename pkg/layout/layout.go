@@ -44,6 +44,7 @@ const (
 	Run            = "/run/muster"                    // 0700
 	Socket         = "/run/muster/agent.sock"         // status and the operator's acts
 	Drive          = "/run/muster/drive"              // documents of a labelled disk
+	TPM            = "/run/muster/tpm"                // what the agent asks of the TPM, and its reply
 	Boot           = "/run/muster/boot"               // random name of this boot
 	InitConfig     = "/run/muster/kubeadm-init.yaml"  // 0600
 	JoinConfig     = "/run/muster/kubeadm-join.yaml"  // 0600
@@ -93,6 +94,7 @@ const (
 	UnitRoutes         = "muster-routes.service"
 	UnitUpgrade        = "muster-upgrade.service"
 	UnitDrive          = "muster-drive.service"
+	UnitTPM            = "muster-tpm.service"
 	UnitReboot         = "muster-reboot.service"
 	UnitTestRestore    = "muster-test-restore.service"
 	UnitRestore        = "muster-restore.service"

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -43,8 +44,12 @@ func (t *trust) EnsureAgentCA() (string, error) {
 	return ca.Hash(), t.write(candidateCA, ca.CertPEM())
 }
 
-// AgentCA returns certificate and key for another control plane.
+// AgentCA returns certificate and key for another control plane. Once that CA was replaced,
+// the key is among the members' keys.
 func (t *trust) AgentCA() ([]byte, error) {
+	if keys := t.members(); keys.State.CA > 0 {
+		return keys.Lineage[0], nil
+	}
 	ca := t.authority()
 	if ca == nil {
 		return nil, fmt.Errorf("this server does not hold the agent CA: %w", agent.ErrNotReady)
@@ -58,9 +63,14 @@ func (t *trust) AgentCA() ([]byte, error) {
 
 // AdoptAgentCA stores the agent CA, if it is the pinned one.
 func (t *trust) AdoptAgentCA(bundle []byte, pinned string) error {
+	t.changing.Lock()
+	defer t.changing.Unlock()
 	cert, key, err := splitPair(bundle)
 	if err != nil {
 		return err
+	}
+	if first, err := identity.ParseCertificate(cert); err == nil && identity.Hash(first) == pinned && (len(key) == 0 || t.members().State.CA > 0) {
+		return t.write(agentCAFile, cert)
 	}
 	ca, err := identity.ParseAuthority(cert, key)
 	if err != nil {
@@ -135,8 +145,5 @@ func (t *trust) Keep(pinned string) error {
 	if err != nil || ca == nil || pinned == "" || identity.Hash(ca) == pinned {
 		return err
 	}
-	t.mu.Lock()
-	t.agents, t.ca = nil, nil
-	t.mu.Unlock()
-	return t.remove(agentCAKeyFile, leafFile, agentCAFile)
+	return cmp.Or(t.remove(memberKeysFile, agentCAKeyFile, leafFile, agentCAFile), t.reload())
 }

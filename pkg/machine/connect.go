@@ -30,7 +30,7 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	if err != nil {
 		return nil, none, err
 	}
-	at := self.Node.Private
+	at, secrets := self.Node.Private, append([]identity.Keys{keys}, accept...)
 	t, err := openTrust(pki, keys, accept, spec.ID, identity.Subject{Inst: self.Inst, HW: self.HW, Name: self.Node.Name, IPs: []netip.Addr{at}})
 	if err != nil {
 		return nil, none, err
@@ -47,34 +47,45 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close())
 	}
-	seen, err := joinGossip(ctx, c, keys, accept, self, server.Settled, log)
+	seen, err := joinGossip(ctx, c, t.members(), secrets, self, server.Settled, log)
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close(), agents.Close())
 	}
-	called := rpc.NewClient(spec.Ports.Agents, func(inst string) *tls.Config { return refused.list.Client(t.agentClient(inst), nil) }, identify)
-	have.link(called, func() []agent.Peer {
+	calls := calls{
+		Client:    rpc.NewClient(spec.Ports.Agents, func(inst string) *tls.Config { return refused.list.Client(t.agentClient(inst), nil) }, identify),
+		enrolment: rpc.NewClient(spec.Ports.Enrolment, t.enrolment.ClientConfig, identify), trust: t,
+	}
+	t.changed = func() error {
+		calls.Forget()
+		return seen.group.SetKeys(gossipKeys(t.members(), secrets))
+	}
+	have.link(calls.Client, func() []agent.Peer {
 		if !t.Enrolled() {
 			return nil
 		}
 		return sealedPeers(self.Inst, seen.Peers())
 	})
-	restores.self, restores.gossip = self, seen
-	restores.calls = calls{enrolment: rpc.NewClient(spec.Ports.Enrolment, t.enrolment.ClientConfig, identify), Client: called, enrolled: t.Enrolled}
-	voter := restores.voter(spec, log)
-	knocks := rpc.WithRestore(rpc.EnrolmentHandler(server, identify), identify, voter.Answer)
+	restores.self, restores.gossip, restores.calls = self, seen, calls
+	voter, members := restores.voter(spec, log), t.member(refused.identify)
+	knocks := rpc.WithRestore(rpc.EnrolmentHandler(toAnybody{server}, identify), identify, voter.Answer)
 	knocks.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, identify)) // encrypted, for a new server
 	run := func(ctx context.Context) error {
 		work, ctx := errgroup.WithContext(ctx)
 		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.enrolment.ServerConfig(), knocks, log) })
 		work.Go(func() error {
-			return rpc.Serve(ctx, agents, refused.list.Track(t.agentServer()), rpc.WithRestore(have.handler(server, refused.identify), refused.identify, voter.Answer), log)
+			return rpc.Serve(ctx, agents, refused.list.Track(t.agentServer()), rpc.WithRestore(have.handler(server, members), members, voter.Answer), log)
 		})
 		work.Go(func() error { return seen.run(ctx) })
-		work.Go(func() error { return refused.watch(ctx, called.Forget) })
+		work.Go(func() error { return refused.watch(ctx, calls.Forget) })
 		return work.Wait()
 	}
-	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Calls: restores.calls, Restore: voter, Run: run}, nil
+	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Keys: memberKeys{t, refused, restoreFiles.Decision}, Calls: calls, Restore: voter, Run: run}, nil
 }
+
+// toAnybody answers on the enrolment port.
+type toAnybody struct{ *bootstrap.Server }
+
+func (s toAnybody) Status(ctx context.Context) member.Status { return s.StatusForAnybody(ctx) }
 
 // deriveKeys are the keys of the secret, and of the other one while it changes.
 func deriveKeys(c cluster.Cluster) (keys identity.Keys, accept []identity.Keys, err error) {
@@ -86,13 +97,14 @@ func deriveKeys(c cluster.Cluster) (keys identity.Keys, accept []identity.Keys, 
 }
 
 // joinGossip opens gossip and the search for others.
-func joinGossip(ctx context.Context, c cluster.Cluster, keys identity.Keys, accept []identity.Keys, self bootstrap.Self, settled func() bool, log *slog.Logger) (*gossipPeers, error) {
+func joinGossip(ctx context.Context, c cluster.Cluster, members identity.MemberKeys, secrets []identity.Keys, self bootstrap.Self, settled func() bool, log *slog.Logger) (*gossipPeers, error) {
 	spec, at := c.Spec, self.Node.Private
 	seen := newGossipPeers(self.Inst, at, log)
+	keys, knock := gossipKeys(members, secrets)
 	var err error
 	seen.group, err = gossip.Join(ctx, gossip.Config{
 		Inst: self.Inst, HW: self.HW, Address: at, Port: spec.Ports.Gossip,
-		Label: spec.ID[:16], Key: keys.Gossip(), Accept: gossipKeys(accept), Switch: gossip.SwitchTag(self.Device.Switch),
+		Label: spec.ID[:16], Key: keys[0], Accept: keys[1:], Knock: knock, Member: seen.member, Switch: gossip.SwitchTag(self.Device.Switch),
 		Flags:  gossipFlags(bootstrap.Flags{Eligible: self.Eligible, Joining: spec.Join.CA != ""}),
 		Logger: log, Settled: settled, Conflict: seen.conflict,
 	})
@@ -100,18 +112,11 @@ func joinGossip(ctx context.Context, c cluster.Cluster, keys identity.Keys, acce
 	return seen, err
 }
 
-func gossipKeys(all []identity.Keys) (keys [][]byte) {
-	for _, k := range all {
-		keys = append(keys, k.Gossip())
-	}
-	return keys
-}
-
 // calls picks the port for each call: that of the agents, but for those below.
 type calls struct {
 	*rpc.Client
 	enrolment *rpc.Client
-	enrolled  func() bool
+	trust     *trust
 }
 
 func (c calls) Fence(ctx context.Context, p agent.Peer, m []byte) ([][]byte, agent.Caller, error) {
@@ -127,11 +132,11 @@ func (c calls) Standing(ctx context.Context, p agent.Peer) (agent.Standing, erro
 }
 
 // Status asks on the agent port when both sides may have enrolled, and falls back
-// to the enrolment port for a peer that has not.
+// to the enrolment port for a peer that has not. Behind a closed door all peers have.
 func (c calls) Status(ctx context.Context, p agent.Peer) (member.Status, error) {
-	if c.enrolled() {
-		if s, err := c.Client.Status(ctx, p); err == nil {
-			return s, nil
+	if c.trust.Enrolled() {
+		if s, err := c.Client.Status(ctx, p); err == nil || c.trust.members().State.Shut() {
+			return s, err
 		}
 	}
 	return c.enrolment.Status(ctx, p)
@@ -139,7 +144,7 @@ func (c calls) Status(ctx context.Context, p agent.Peer) (member.Status, error) 
 
 // Restore falls back too, unless the server cannot be reached at all.
 func (c calls) Restore(ctx context.Context, p agent.Peer, message []byte) ([]byte, error) {
-	if c.enrolled() {
+	if c.trust.Enrolled() {
 		var failed *net.OpError
 		if reply, err := c.Client.Restore(ctx, p, message); err == nil || errors.As(err, &failed) && failed.Op == "dial" {
 			return reply, err

@@ -76,6 +76,7 @@ func (f DirectoryFiles) Config(ctx context.Context) (directory.Config, error) {
 		Address: p.Address, Peers: p.Peers, Epoch: p.Epoch, Generation: p.Generation, CAHash: p.CAHash,
 	}
 	c.Listen, c.Dial = ring.DirectoryConfigs()
+	go followKeys(ctx, f.Keys, ring)
 	c.Inst = ring.Inst()
 	c.PeerInst = instOf
 	if !p.Bootstrap {
@@ -178,7 +179,12 @@ func readKeyring(dir string) (*identity.Keyring, error) {
 		}
 		pem[i] = data
 	}
-	ring, err := identity.ParseKeyring(pem[0], pem[1], pem[2])
+	keys, err := readMemberKeys(dir)
+	if err != nil {
+		return nil, ipc.OfKind(err, ErrConfig)
+	}
+	roots, _ := keys.Over(pem[0], nil)
+	ring, err := identity.ParseKeyring(roots, pem[1], pem[2])
 	if err != nil {
 		return nil, ipc.OfKind(fmt.Errorf("agent's keys in %s: %w", dir, err), ErrConfig)
 	}

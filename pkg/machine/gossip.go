@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"net/netip"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/discovery"
 	"github.com/mustermetal/muster/pkg/gossip"
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 // gossipPeers is gossip as the flow sees it. An own instance that answers at another
@@ -24,8 +26,10 @@ type gossipPeers struct {
 	search  *discovery.Search
 	changes chan struct{}
 
-	mu   sync.Mutex
-	twin netip.Addr
+	mu     sync.Mutex
+	twin   netip.Addr
+	roster []member.Record
+	read   time.Time // when roster was
 }
 
 func newGossipPeers(inst string, address netip.Addr, log *slog.Logger) *gossipPeers {
@@ -63,6 +67,22 @@ func (r *gossipPeers) copyAt(peers []gossip.Peer) netip.Addr {
 		}
 	}
 	return r.twin
+}
+
+// member is an instance as this disk lists it. Any stranger's packet may ask.
+func (r *gossipPeers) member(inst string) (gossip.Peer, bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Since(r.read) > 5*time.Second {
+		r.roster, r.read = restoreFiles.Members(), time.Now()
+	}
+	for _, m := range r.roster {
+		if m.Inst == inst && !m.Removed {
+			flags := bootstrap.Flags{Decided: true, Sealed: true, ControlPlane: m.Role == member.ControlPlane, Joining: m.Extra}
+			return gossip.Peer{Inst: inst, HW: m.HW, Address: m.Address, Flags: gossipFlags(flags)}, true
+		}
+	}
+	return gossip.Peer{}, false
 }
 
 // nudge leaves one change to be read.

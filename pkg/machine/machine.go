@@ -21,6 +21,7 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/systemd"
+	"github.com/mustermetal/muster/pkg/tpm"
 )
 
 // Open opens the hands that need nothing but this machine.
@@ -67,6 +68,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Certificates: certificates,
 		Upkeep:       newUpkeep(k.Kubeadm, certificates, host.Host, have, saved, boot),
 		Encryption:   k,
+		TPM:          &tpmUnit{Challenger: tpm.NewChallenger(), units: units},
 		Addons:       addOns{list: c.Spec.Addons, spec: revised.all, revision: revised.running.Revision, kubernetes: k},
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},
 		Assigner:     newAssigner(c.Spec.Network, log),

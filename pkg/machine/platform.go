@@ -169,14 +169,17 @@ func machineFacts() (metadata.Facts, error) {
 	return f, err
 }
 
-// readDrive starts the unit that may open disks. On a server that was not baked the
-// agent lays it first: metadata come before the other units.
-func readDrive(ctx context.Context, manager *systemd.Manager) error {
-	text := units.For(ownPrefix().Move)[layout.UnitDrive]
-	if _, err := manager.Install(ctx, map[string][]byte{layout.UnitDrive: text}); err != nil {
+// runUnit starts a unit that may be needed before preparation has laid it.
+func runUnit(ctx context.Context, manager *systemd.Manager, unit string) error {
+	if _, err := manager.Install(ctx, map[string][]byte{unit: units.For(ownPrefix().Move)[unit]}); err != nil {
 		return err
 	}
-	err := manager.Start(ctx, layout.UnitDrive)
+	return manager.Start(ctx, unit)
+}
+
+// readDrive starts the unit that may open disks.
+func readDrive(ctx context.Context, manager *systemd.Manager) error {
+	err := runUnit(ctx, manager, layout.UnitDrive)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return fmt.Errorf("%w: is the disk slow or broken?", err)
 	}

@@ -53,8 +53,12 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 	}
 	cert, noCert := os.ReadFile(filepath.Join(dir, layout.PKI, agentCAFile))
 	key, noKey := os.ReadFile(filepath.Join(dir, layout.PKI, agentCAKeyFile))
+	keys, noKeys := os.ReadFile(filepath.Join(dir, layout.PKI, memberKeysFile))
+	if noKeys == nil {
+		noKey = nil // it may be among them
+	}
 	spec, err := readSpec(dir+layout.Spec, found.State.SpecID)
-	return bootstrap.Saved{Fence: *found.State, AgentCA: slices.Concat(cert, key), Spec: spec, Members: restore.Files{Root: dir}.Members(), Kubernetes: r.Version(life)}, errors.Join(err, noCert, noKey)
+	return bootstrap.Saved{Fence: *found.State, AgentCA: slices.Concat(cert, key), Keys: keys, Spec: spec, Members: restore.Files{Root: dir}.Members(), Kubernetes: r.Version(life)}, errors.Join(err, noCert, noKey)
 }
 
 func (r restorer) Discard() (err error) {
@@ -96,7 +100,13 @@ func notaryIn(dir string, withLeaf bool) identity.Notary {
 			files[i], _ = os.ReadFile(filepath.Join(dir, name))
 		}
 	}
-	n, _ := identity.ParseNotary(files[0], files[1], files[2], files[3]) // openTrust reports damaged ones
+	keys, err := readMemberKeys(dir)
+	if err != nil { // openTrust reports damaged files
+		return identity.Notary{}
+	}
+	roots, key := keys.Over(files[0], files[1])
+	n, _ := identity.ParseNotary(roots, key, files[2], files[3])
+	n.Settled = keys.Settled
 	return n
 }
 

@@ -64,5 +64,5 @@ func callsOfUnit(c cluster.Cluster, s election.State) (calls, error) {
 	}
 	knock, err := enrolmentRing(keys, append(accept, keys), identity.Subject{Inst: s.Inst, HW: s.Hardware.HW})
 	t := &trust{agents: notaryIn(layout.PKI, true).Keyring()}
-	return calls{Client: rpc.NewClient(c.Spec.Ports.Agents, t.agentClient, identify), enrolment: rpc.NewClient(c.Spec.Ports.Enrolment, knock.ClientConfig, identify), enrolled: t.Enrolled}, err
+	return calls{Client: rpc.NewClient(c.Spec.Ports.Agents, t.agentClient, identify), enrolment: rpc.NewClient(c.Spec.Ports.Enrolment, knock.ClientConfig, identify), trust: t}, err
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/mustermetal/muster/pkg/revocation"
 )
 
-// revokedPeriod is how often the agent looks whether the directory's process has
-// written another list. Only control planes have one; what a worker serves needs
-// no certificate of the agent CA that is still good.
+// revokedPeriod is how often the agent looks whether there is another list: the
+// directory's process writes it, or, on a worker, the agent itself.
 const revokedPeriod = time.Second
 
 // revokedFile keeps the list of revoked instances as the file says.

@@ -79,6 +79,6 @@ func ScrubUserData(ctx context.Context, c cluster.Cluster, log *slog.Logger) {
 // scrubber knows both secrets while the one changes for the other: user-data may hold
 // either, and cloud-init copies it anew at each boot.
 func scrubber(c cluster.Cluster) cloudinit.Scrubber {
-	secrets := []string{c.Secret.Reveal(), c.AcceptSecret.Reveal(), c.APIToken.Reveal()}
+	secrets := []string{c.Secret.Reveal(), c.AcceptSecret.Reveal(), c.APIToken.Reveal(), c.Spec.Join.Invitation.Reveal()}
 	return cloudinit.Scrubber{Root: "/", Secrets: secrets, Write: durable.WriteFile, Poll: 5 * time.Second}
 }

@@ -9,11 +9,13 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/rpc"
 )
 
 // Files of the agent's keys below layout.PKI, all 0600 (docs/formats.md).
@@ -24,6 +26,7 @@ const (
 	candidateCAKey = "candidate-agent-ca.key"
 	leafFile       = "agent.crt"
 	leafKeyFile    = "agent.key"
+	memberKeysFile = "keys.json" // what has changed since, if anything
 )
 
 // sealInfo names the purpose of what agents seal to each other.
@@ -36,10 +39,13 @@ type trust struct {
 	self      identity.Subject
 	specID    string
 	enrolment *identity.Keyring
+	changed   func() error // hears that keys or certificate are others
+	changing  sync.Mutex   // one change at a time
 
 	mu     sync.Mutex
 	agents *identity.Keyring // nil until enrolled
 	ca     *identity.Authority
+	keys   identity.MemberKeys
 	seal   *identity.SealKey
 }
 
@@ -50,7 +56,7 @@ func openTrust(dir string, keys identity.Keys, accept []identity.Keys, specID st
 	if err != nil {
 		return nil, err
 	}
-	t := &trust{dir: dir, self: self, specID: specID, enrolment: enrolment}
+	t := &trust{dir: dir, self: self, specID: specID, enrolment: enrolment, changed: func() error { return nil }}
 	return t, t.load()
 }
 
@@ -88,9 +94,13 @@ func (t *trust) load() error {
 	}
 	if ca.Subject.SerialNumber != t.specID {
 		// Another cluster's; its CA goes last, because by it the rest is known.
-		return t.remove(agentCAKeyFile, leafFile, leafKeyFile, agentCAFile)
+		return t.remove(memberKeysFile, agentCAKeyFile, leafFile, leafKeyFile, agentCAFile)
 	}
-	if key, err := os.ReadFile(t.path(agentCAKeyFile)); err == nil {
+	if t.keys, err = readMemberKeys(t.dir); err != nil {
+		return err
+	}
+	key, _ := os.ReadFile(t.path(agentCAKeyFile)) // a worker has none
+	if root, key = t.keys.Over(root, key); key != nil {
 		if t.ca, err = identity.ParseAuthority(root, key); err != nil {
 			return fmt.Errorf("reading the agent CA in %s: %w (remove %s; another control plane signs meanwhile)", t.dir, err, agentCAKeyFile)
 		}
@@ -127,6 +137,9 @@ func (t *trust) loadLeaf(root []byte) error {
 		return fmt.Errorf("reading the agent's key: %w (remove %s to enrol again)", err, leafFile)
 	}
 	ring, err := identity.ParseKeyring(root, leaf, key)
+	if err != nil && t.keys.State.CA > 0 {
+		return nil // of a CA that was replaced: it enrols again
+	}
 	if err != nil {
 		return fmt.Errorf("reading the agent's certificate in %s: %w (remove %s to enrol again)", t.dir, err, leafFile)
 	}
@@ -172,6 +185,9 @@ func (t *trust) Sign(from agent.Caller, csr []byte) (agent.Enrolment, error) {
 	if err != nil {
 		return agent.Enrolment{}, err
 	}
+	if keys := t.members(); keys.State.CA > 0 {
+		return agent.Enrolment{Leaf: leaf, CA: slices.Concat(keys.Lineage...), Keys: keys.State}, nil
+	}
 	return agent.Enrolment{Leaf: leaf, CA: ca.CertPEM()}, nil
 }
 
@@ -202,20 +218,29 @@ func (t *trust) Install(e agent.Enrolment, pinned string) error {
 	if err != nil {
 		return fmt.Errorf("reading this server's key: %w", err)
 	}
-	ring, err := identity.ParseKeyring(e.CA, e.Leaf, key)
+	t.changing.Lock()
+	defer t.changing.Unlock()
+	keys, err := t.follow(e, pinned)
 	if err != nil {
 		return err
 	}
-	if err := t.write(agentCAFile, e.CA); err != nil {
+	first, _, _ := splitPair(e.CA)
+	roots, _ := keys.Over(first, nil)
+	if _, err := identity.ParseKeyring(roots, e.Leaf, key); err != nil {
 		return err
+	}
+	if err := t.write(agentCAFile, first); err != nil {
+		return err
+	}
+	if keys.State != t.members().State {
+		if err := t.store(keys); err != nil {
+			return err
+		}
 	}
 	if err := t.write(leafFile, e.Leaf); err != nil {
 		return err
 	}
-	t.mu.Lock()
-	t.agents = ring
-	t.mu.Unlock()
-	return nil
+	return t.reload()
 }
 
 // Enrolled says whether this server has a leaf of the agent CA.
@@ -287,4 +312,14 @@ func identify(cs tls.ConnectionState) (agent.Caller, error) {
 		return agent.Caller{}, err
 	}
 	return agent.Caller{Inst: inst, HW: hw, Key: identity.Hash(cs.PeerCertificates[0])}, nil
+}
+
+// member refuses a caller whose connection has outlived the CA of its certificate.
+func (t *trust) member(identify rpc.Identify) rpc.Identify {
+	return func(cs tls.ConnectionState) (agent.Caller, error) {
+		if ring := t.ring(); ring == nil || !ring.Believes(cs) {
+			return agent.Caller{}, errors.New("the caller's certificate is of an agent CA that was replaced")
+		}
+		return identify(cs)
+	}
 }

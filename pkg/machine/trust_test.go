@@ -133,7 +133,7 @@ func TestEnrolment(t *testing.T) {
 	calls := calls{
 		enrolment: rpc.NewClient(enrolmentPort, joiner.enrolment.ClientConfig, identify),
 		Client:    rpc.NewClient(agentPort, joiner.agentClient, identify),
-		enrolled:  joiner.Enrolled,
+		trust:     joiner,
 	}
 
 	if _, err := calls.Members(t.Context(), peer); err == nil {

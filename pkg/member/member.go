@@ -110,6 +110,9 @@ type Record struct {
 	// Extra is none of the servers that the cluster file expects: it was approved, or
 	// has joining user-data.
 	Extra bool `json:"extra,omitempty"`
+	// Invitation is the one that it used, TPM the hash of its endorsement key.
+	Invitation string `json:"invitation,omitempty"`
+	TPM        string `json:"tpm,omitempty"`
 }
 
 // NameOf is what a member is called that was registered under a text: that, or, where

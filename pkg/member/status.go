@@ -45,6 +45,8 @@ type Status struct {
 	// Restore is what it does or waits for because of a restore of etcd; a sentence.
 	Restore string  `json:"restore,omitempty"`
 	Health  *Health `json:"health,omitempty"`
+	// Door is who may join, and which keys this server has.
+	Door *DoorStatus `json:"door,omitempty"`
 	// SilentSince is for a server that does not answer, by the clock of the one that asked, and
 	// not before that one's agent started.
 	SilentSince time.Time `json:"silentSince,omitzero"`

@@ -65,6 +65,15 @@ func (f Files) State() (election.RestoreState, error) {
 	return v.State, err
 }
 
+// Decision is the last, as it was signed; nil where there is none.
+func (f Files) Decision() ([]byte, error) {
+	var v vote
+	if err := f.read(layout.RestoreVote, &v); err != nil || v.Decision == nil {
+		return nil, err
+	}
+	return encode(v.Decision.Message), nil
+}
+
 // Members are those that the directory listed when it last answered.
 func (f Files) Members() (all []member.Record) {
 	if f.read(layout.Members, &all) != nil {

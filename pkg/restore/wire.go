@@ -24,6 +24,8 @@ type Notary interface {
 	Signer(body, signature []byte) (inst, hw string, err error)
 	Endorse(body []byte) []byte
 	Endorsed(body, signature []byte) bool
+	// Stands is for the decision that was the last when the agent CA was replaced.
+	Stands(body []byte) bool
 }
 
 // Call sends a request to another server. Neither side trusts the connection.
@@ -87,6 +89,9 @@ func voteFor(m election.RestoreMessage, round election.MessageKind) []byte {
 // verify refuses a request that lacks its signatures. founders is N, where this server knows it.
 func (r request) verify(n Notary, founders int) error {
 	m := r.Message
+	if n.Stands(encode(m)) {
+		return nil
+	}
 	if !n.Endorsed(encode(m), r.Endorsement) {
 		return fmt.Errorf("%w: the order is not signed by the agent CA", agent.ErrRefused)
 	}

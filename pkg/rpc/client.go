@@ -137,6 +137,8 @@ func refusal(at netip.AddrPort, path string, code int, body []byte) error {
 	switch code {
 	case http.StatusServiceUnavailable:
 		return ipc.OfKind(err, agent.ErrNotReady)
+	case http.StatusUnauthorized: // the same from every control plane, so it is said once
+		return ipc.OfKind(errors.New(f.Error), agent.ErrUnapproved)
 	case http.StatusForbidden:
 		return ipc.OfKind(err, agent.ErrRefused)
 	}
@@ -244,6 +246,11 @@ func (c *Client) Standing(ctx context.Context, p agent.Peer) (agent.Standing, er
 // than the known one.
 func (c *Client) Spec(ctx context.Context, p agent.Peer, request agent.SpecRequest) (member.Spec, error) {
 	return call[member.Spec](ctx, c, p, http.MethodPost, "/v1/spec", request)
+}
+
+// Keys asks a control plane for what members trust, as far as the caller lacks it.
+func (c *Client) Keys(ctx context.Context, p agent.Peer, request agent.KeysRequest) (agent.KeysReply, error) {
+	return call[agent.KeysReply](ctx, c, p, http.MethodPost, "/v1/keys", request)
 }
 
 // Upkeep asks a control plane for a step of the caller's upkeep.

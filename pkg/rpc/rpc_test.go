@@ -191,6 +191,10 @@ func (s *server) Spec(_ context.Context, from agent.Caller, r agent.SpecRequest)
 	return member.Spec{Revision: 3, ControlPlanes: 3, Text: "kind: Cluster\n"}, s.note(from, r)
 }
 
+func (s *server) Keys(_ context.Context, from agent.Caller, r agent.KeysRequest) (agent.KeysReply, error) {
+	return agent.KeysReply{Soon: true}, s.note(from, r)
+}
+
 func (s *server) Upkeep(_ context.Context, from agent.Caller, r agent.UpkeepRequest) (agent.UpkeepReply, error) {
 	return agent.UpkeepReply{Pods: []string{"a/b"}}, s.note(from, r)
 }

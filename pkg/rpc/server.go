@@ -78,6 +78,7 @@ func AgentHandler(s Serving, who Identify) http.Handler {
 	handle(mux, who, "POST /v1/upkeep", s.Upkeep)
 	handle(mux, who, "POST /v1/snapshots", s.Snapshots)
 	handle(mux, who, "POST /v1/spec", s.Spec)
+	handle(mux, who, "POST /v1/keys", s.Keys)
 	handle(mux, who, "POST /v1/encryption", s.Encryption)
 	handle(mux, who, "POST /v1/encryption/set", silent(s.SetEncryption))
 	return mux
@@ -135,6 +136,8 @@ func serve[Q, A any](w http.ResponseWriter, r *http.Request, who Identify, do fu
 	switch {
 	case err == nil:
 		reply(w, http.StatusOK, answer)
+	case errors.Is(err, agent.ErrUnapproved):
+		reply(w, http.StatusUnauthorized, failure{err.Error()})
 	case errors.Is(err, agent.ErrNotReady):
 		reply(w, http.StatusServiceUnavailable, failure{err.Error()})
 	case errors.Is(err, agent.ErrRefused):

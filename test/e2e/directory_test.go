@@ -3,8 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -102,12 +100,7 @@ func (c *formation) members() []string {
 // addWorker boots one server more with joining user-data.
 func (c *formation) addWorker(name string) {
 	c.t.Helper()
-	file, err := os.ReadFile(filepath.Join(c.rig.Dir(), "cluster.yaml"))
-	c.must(err)
-	data, err := c.rig.Render(c.ctx, binary(c.t, "userdata"), file, "--join", "--ca", c.status(c.servers[0]).Decree.CAHash)
-	c.must(err)
-	s, err := c.rig.Add(rig.ServerOptions{Name: name, Tags: []string{"muster-role=worker"}, UserData: data})
-	c.must(err)
+	s := addWorker(c, name)
 	c.servers = append(c.servers, s)
 	c.must(s.Boot(c.ctx))
 	c.awaitReady(4 * time.Minute)

@@ -23,9 +23,9 @@ import (
 )
 
 // TestThreeControlPlanesTwoWorkers is the main job, and what must hold after it. The
-// servers have public addresses, so that the firewall is on.
+// servers have public addresses, so that the firewall is on, and the door is closed.
 func TestThreeControlPlanesTwoWorkers(t *testing.T) {
-	c := form(t, shape{controlPlanes: 3, workers: 2, discovery: 5, public: true, services: true, kubernetes: []string{"encryptSecrets: true", markWorkers}})
+	c := form(t, shape{controlPlanes: 3, workers: 2, discovery: 5, public: true, closed: true, services: true, kubernetes: []string{"encryptSecrets: true", markWorkers}})
 	if !t.Run("two of five come late", func(t *testing.T) { testLate(t, c) }) {
 		return
 	}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/pem"
@@ -306,7 +307,11 @@ func addWorker(c *formation, name string) *rig.Server {
 	c.t.Helper()
 	file, err := os.ReadFile(filepath.Join(c.rig.Dir(), "cluster.yaml"))
 	c.must(err)
-	data, err := c.rig.Render(c.ctx, binary(c.t, "userdata"), file, "--join", "--ca", c.status(c.servers[0]).Decree.CAHash)
+	flags := []string{"--join", "--ca", c.status(c.servers[0]).Decree.CAHash}
+	if bytes.Contains(file, []byte("by: known")) {
+		flags = append(flags, "--for", "2h", "--servers", "1")
+	}
+	data, err := c.rig.Render(c.ctx, binary(c.t, "userdata"), file, flags...)
 	c.must(err)
 	s, err := c.rig.Add(rig.ServerOptions{Name: name, Tags: []string{"muster-role=worker"}, UserData: data, Public: c.servers[0].Public.IsValid()})
 	c.must(err)

@@ -17,8 +17,9 @@ import (
 )
 
 // No majority of the founding servers is left: first the control planes go, then all servers.
+// The door is closed, and stays so.
 func TestRecover(t *testing.T) {
-	c := lives(t, shape{controlPlanes: 3, workers: 1, discovery: 4, services: true, kubernetes: []string{"encryptSecrets: true"}})
+	c := lives(t, shape{controlPlanes: 3, workers: 1, discovery: 4, closed: true, services: true, kubernetes: []string{"encryptSecrets: true"}})
 	o, cp1, w1 := c.operator(), c.servers[0], c.servers[3]
 	key, err := age.GenerateX25519Identity()
 	c.must(err)
@@ -91,6 +92,10 @@ func testTotalLoss(t *testing.T, c *formation, s *rig.Server, key *age.X25519Ide
 	c.must(s.WriteFile(c.ctx, "/root/from-s3", file, 0o600))
 	c.contains(c.restore(s, "bootstrap recover --key /root/key.txt --from /root/from-s3 --confirm-dead cp4,w1"), "life 2 of etcd")
 	c.kubectl("get", "secret", "older")
+	c.awaitSays(s, time.Minute, "door: closed")
+	if keys := c.status(s).Door.Keys; !keys.Shut() {
+		t.Errorf("the member key did not come with the snapshot: %+v", keys)
+	}
 	c.sh(s, "test -z \"$(ls "+layout.RestoreWork+")\"")
 	if strings.Contains(c.sh(s, "journalctl -o cat"), key.String()) {
 		t.Error("the journal has the operator's key")

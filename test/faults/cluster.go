@@ -24,11 +24,14 @@ type Plan struct {
 	Tags          map[string]string // a tag by name, of those that have one
 	Discovery     string            // elements of spec.discovery; NewPlan lists the first three servers
 	Token         cluster.Secret
-	Webhook       string // of spec.report
-	Join          string // the hash of the CA, in user-data of servers that join
-	Metadata      string // the base URL of a metadata service; empty: the cluster file describes the servers
-	Platform      string // with Metadata
-	Agent         string // sha256 of the agent that is pinned, /opt/next on a server; empty: none
+	Webhook       string            // of spec.report
+	Join          string            // the hash of the CA, in user-data of servers that join
+	Invitation    string            // with Join
+	Enrol         string            // spec.servers.enrol
+	CallsItself   map[string]string // node names that are not the server's own
+	Metadata      string            // the base URL of a metadata service; empty: the cluster file describes the servers
+	Platform      string            // with Metadata
+	Agent         string            // sha256 of the agent that is pinned, /opt/next on a server; empty: none
 }
 
 //go:embed cluster.yaml

@@ -14,6 +14,10 @@ spec:
     expect: {{.P.Expect}}
     controlPlanes: {{.P.ControlPlanes}}
     eligible: {{.P.Eligible}}
+{{- if .P.Enrol}}
+    enrol: {{.P.Enrol}}
+    replace: {after: 1m}
+{{- end}}
   # Containers have no DMI UUID.
   identity: {source: mac}
   # They share one clock, which nothing synchronises.
@@ -26,7 +30,7 @@ spec:
   agent: {urls: ["file:///opt/next"], sha256: {amd64: {{.P.Agent}}}}
 {{- end}}
 {{- if .P.Join}}
-  join: {ca: "{{.P.Join}}"}
+  join: {ca: "{{.P.Join}}"{{with .P.Invitation}}, invitation: "{{.}}"{{end}}}
 {{- end}}
   kubernetes:
     version: {{.Version}}
@@ -39,6 +43,6 @@ spec:
 {{- if not .P.Metadata}}
   static:
 {{- range $i, $name := .P.Names}}
-    - {match: {hostname: {{$name}}}, id: {{$name}}, hostname: {{$name}}, tags: [{{index $.P.Tags $name}}], addresses: [{address: {{address $i}}/{{$.Bits}}}]}
+    - {match: {hostname: {{$name}}}, id: {{$name}}, hostname: {{or (index $.P.CallsItself $name) $name}}, tags: [{{index $.P.Tags $name}}], addresses: [{address: {{address $i}}/{{$.Bits}}}]}
 {{- end}}
 {{- end}}

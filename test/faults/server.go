@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/pkg/tpm"
 	"github.com/mustermetal/muster/test/faults/ledger"
 	"github.com/mustermetal/muster/test/rig/machine"
 )
@@ -26,6 +27,7 @@ type Server struct {
 	Index    int
 	Address  netip.Addr
 	Hardware string // MAC address that is its identity
+	TPM      string // socket of a software TPM
 	Idle     bool   // the agent does not start at boot
 
 	lab   *Lab
@@ -202,6 +204,9 @@ func (s *Server) nspawn() []string {
 		"--tmpfs=/tmp:mode=1777")
 	for _, d := range stateDirs {
 		argv = append(argv, "--bind="+filepath.Join(s.path("state"), d.name)+":"+d.path)
+	}
+	if s.TPM != "" {
+		argv = append(argv, "--bind="+s.TPM+":"+tpm.Device)
 	}
 	return append(argv, machine.InitPath, "systemd.unit=multi-user.target")
 }

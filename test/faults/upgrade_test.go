@@ -63,12 +63,18 @@ func (r *trial) pinAgent(on, script string) (sum string) {
 	r.must(err)
 	sum, _, _ = strings.Cut(out, " ")
 	r.plan.Agent = sum
+	r.apply(on)
+	return sum
+}
+
+// apply gives the cluster the plan's file.
+func (r *trial) apply(on string) {
+	r.Helper()
 	file, err := r.plan.File()
 	r.must(err)
 	_, err = r.by[on].Exec(r.ctx, "sh", "-ec", "cat > /run/cluster.yaml <<'END'\n"+string(file)+"\nEND")
 	r.must(err)
 	r.operate(on, "bootstrap", "apply", "-f", "/run/cluster.yaml", "--yes")
-	return sum
 }
 
 // upgraded waits until all servers run an agent and nothing is under way, or all hold

@@ -35,6 +35,9 @@ spec:
 {{- if .C.ReplaceAfter}}
     replace: {after: {{.C.ReplaceAfter}}}
 {{- end}}
+{{- if .C.Closed}}
+    enrol: {by: known, inviters: ["{{.Inviter}}"]}
+{{- end}}
 {{- if .Electors}}
     electors: [{{range $i, $a := .Electors}}{{if $i}}, {{end}}"{{$a}}"{{end}}]
 {{- end}}

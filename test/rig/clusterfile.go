@@ -16,6 +16,7 @@ import (
 	_ "embed"
 
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/invitation"
 	"github.com/mustermetal/muster/test/rig/machine"
 )
 
@@ -56,6 +57,8 @@ type Cluster struct {
 
 	// ReplaceAfter is spec.servers.replace.after; empty: the default.
 	ReplaceAfter string
+	// Closed closes the door; Render then signs invitations when its flags ask for one.
+	Closed bool
 	// PodNetwork is as in the cluster file; the servers then have no CNI configuration of
 	// the rig's, and the routers no routes to pods.
 	PodNetwork string
@@ -110,6 +113,9 @@ const (
 	CloudInit = "cloudinit"
 )
 
+// inviteKey signs the invitations of all rigs.
+var inviteKey = base64.StdEncoding.EncodeToString(make([]byte, 32))
+
 //go:embed cluster.yaml
 var clusterTemplate string
 
@@ -152,8 +158,9 @@ func ClusterFile(c Cluster) ([]byte, error) {
 			pool = append(pool, p)
 		}
 	}
+	inviter, _ := invitation.Public(inviteKey) // it is a key
 	err := clusterFile.Execute(&b, map[string]any{
-		"C": c, "Electors": electors, "Described": c.described(), "ServerAS": ServerAS, "RouterAS": RouterAS, "Routers": Routers, "MD5": md5, "MetadataURL": c.Stack.metadataURL(),
+		"C": c, "Inviter": inviter, "Electors": electors, "Described": c.described(), "ServerAS": ServerAS, "RouterAS": RouterAS, "Routers": Routers, "MD5": md5, "MetadataURL": c.Stack.metadataURL(),
 		"Endpoint": netip.AddrPortFrom(elastic[0].Addr(), 6443), "ElasticIPs": elastic, "Pods": pods, "Services": services, "Pool": pool, "Discovery": c.Discovery,
 	})
 	if err != nil {
@@ -179,6 +186,13 @@ func (r *Rig) Render(ctx context.Context, userdata string, file []byte, flags ..
 		if err := machine.ReplaceFile(secret, []byte(base64.StdEncoding.EncodeToString(key)+"\n"), 0o600); err != nil {
 			return nil, err
 		}
+	}
+	if slices.Contains(flags, "--for") {
+		key := filepath.Join(r.dir, "cluster.invite-key")
+		if err := machine.ReplaceFile(key, []byte(inviteKey+"\n"), 0o600); err != nil {
+			return nil, err
+		}
+		flags = append(flags, "--invite-key", key)
 	}
 	out, err := machine.Output(ctx, append([]string{userdata, "render", "-f", path, "--secret", secret}, flags...)...)
 	if err != nil {

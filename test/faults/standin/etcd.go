@@ -93,7 +93,9 @@ func openEtcd(p pod) (*etcd, error) {
 	e := &etcd{pod: p}
 	err = e.with(func(db *database) error {
 		if fresh {
-			db.Objects = map[string]json.RawMessage{}
+			db.Objects = map[string]json.RawMessage{
+				"/api/v1/namespaces/kube-system": fmt.Appendf(nil, `{"metadata": {"name": "kube-system", "creationTimestamp": %q}}`, time.Now().UTC().Format(time.RFC3339)),
+			}
 			db.Members = []etcdMember{{ID: p.Member, Name: p.Name, PeerURLs: []string{peerURL(p.Address)}}}
 			return nil
 		}

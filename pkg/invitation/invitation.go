@@ -1,0 +1,82 @@
+// Package invitation signs and checks an operator's word that some servers may join a cluster
+// for some time. It is signed offline, with a key that no server has.
+//
+// Floor 0, for muster's own programs. docs/formats.md describes the bytes.
+package invitation
+
+import (
+	"crypto/ed25519"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"slices"
+	"time"
+)
+
+// Invitation is what is signed, with the cluster that it is for.
+type Invitation struct {
+	ID      [8]byte // random; uses are counted by it
+	Until   int64   // seconds since 1970
+	Servers uint16
+	Workers bool // none of them may become a control plane
+}
+
+// Cluster is the one that an invitation is for.
+type Cluster struct{ SpecID, CA string }
+
+// Name is the ID for people and for the directory.
+func (i Invitation) Name() string { return hex.EncodeToString(i.ID[:]) }
+
+// End is when it stops admitting servers.
+func (i Invitation) End() time.Time { return time.Unix(i.Until, 0).UTC() }
+
+// Public is the half of a key that stands in the cluster file. key is 32 bytes in base64.
+func Public(key string) (string, error) {
+	private, err := parseKey(key)
+	if err != nil {
+		return "", err
+	}
+	return base64.StdEncoding.EncodeToString(private.Public().(ed25519.PublicKey)), nil
+}
+
+func parseKey(key string) (ed25519.PrivateKey, error) {
+	seed, err := base64.StdEncoding.DecodeString(key)
+	if err != nil || len(seed) != ed25519.SeedSize {
+		return nil, errors.New("the key for invitations is not 32 bytes in base64, as userdata inviter writes it")
+	}
+	return ed25519.NewKeyFromSeed(seed), nil
+}
+
+func (c Cluster) statement(body []byte) []byte {
+	return append([]byte("muster invitation v1\x00"+c.SpecID+"\x00"+c.CA+"\x00"), body...)
+}
+
+// Sign returns the invitation as it stands in user-data.
+func (i Invitation) Sign(key string, c Cluster) (string, error) {
+	private, err := parseKey(key)
+	if err != nil {
+		return "", err
+	}
+	body, err := binary.Append(nil, binary.BigEndian, i)
+	return base64.RawURLEncoding.EncodeToString(append(body, ed25519.Sign(private, c.statement(body))...)), err
+}
+
+// Verify returns an invitation that one of the inviters signed for this cluster. It does not
+// look at the time.
+func Verify(text string, inviters []string, c Cluster) (i Invitation, err error) {
+	data, err := base64.RawURLEncoding.DecodeString(text)
+	size := binary.Size(i)
+	if err != nil || len(data) != size+ed25519.SignatureSize {
+		return i, errors.New("its invitation is damaged")
+	}
+	signed := slices.ContainsFunc(inviters, func(inviter string) bool {
+		public, err := base64.StdEncoding.DecodeString(inviter)
+		return err == nil && len(public) == ed25519.PublicKeySize && ed25519.Verify(public, c.statement(data[:size]), data[size:])
+	})
+	if !signed {
+		return i, errors.New("its invitation is for another cluster, or signed by none of spec.servers.enrol.inviters")
+	}
+	_, err = binary.Decode(data[:size], binary.BigEndian, &i)
+	return i, err
+}

@@ -38,7 +38,7 @@ var ErrUnapproved = errors.New("this server waits for approval")
 type KeysRequest struct {
 	Has       member.KeyState `json:"has"`
 	PublicKey []byte          `json:"publicKey"`         // that later keys are sealed to
-	Revoked   int             `json:"revoked,omitempty"` // how many such instances it knows
+	Revoked   string          `json:"revoked,omitempty"` // stands for the list that it got last
 	TPM       string          `json:"tpm,omitempty"`     // hash of its endorsement key
 }
 

@@ -44,8 +44,8 @@ func (s *joinServer) Authorities(ctx context.Context, from agent.Caller, r agent
 	if reply.Kubernetes = runs.Version; runs.encrypts() && !r.Encryption {
 		return reply, fmt.Errorf("this cluster encrypts Secrets, and the agent of %s is of an earlier release, whose API server would not get the key: boot it with new user-data, made by the release that the cluster runs: %w", row.Name, agent.ErrRefused)
 	}
-	if s.fabric.Keys.State().CA > 0 && !r.Encryption {
-		return reply, fmt.Errorf("the agent CA was replaced, and the agent of %s is of an earlier release, which cannot sign with the new one: boot it with new user-data: %w", row.Name, agent.ErrRefused)
+	if keys := s.fabric.Keys.State(); (keys.Closed || keys.CA > 0) && !r.Encryption {
+		return reply, fmt.Errorf("the agent of %s is of an earlier release, which knows neither a closed door nor a new agent CA, so it cannot be a control plane here: boot it with new user-data: %w", row.Name, agent.ErrRefused)
 	}
 	b := bundle{Version: bundleVersion}
 	if b.Authorities, err = s.kubernetes.Authorities(); err != nil {

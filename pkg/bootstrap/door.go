@@ -2,9 +2,11 @@ package bootstrap
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +30,8 @@ type doorServer struct {
 	reading sync.Mutex
 	last    atomic.Pointer[doorView]
 	waiting atomic.Pointer[string] // what a change of keys waits for
+	ahead   atomic.Bool            // a member has later keys than this server
+	agreed  atomic.Int64           // the agent CA that all control planes were seen to have
 }
 
 // doorView is what the directory said a moment ago. It is never changed.
@@ -91,6 +95,9 @@ func (s *doorServer) view(ctx context.Context, age time.Duration) (*doorView, er
 // member, the verdict is empty.
 func (s *doorServer) admit(ctx context.Context, k door.Knock, age time.Duration) (door.Verdict, error) {
 	if s.fence.read().Phase != election.PhaseSealed {
+		if s.fabric.Keys.State().Closed {
+			return door.Verdict{}, fmt.Errorf("this server has not heard yet that the cluster has formed: %w", agent.ErrNotReady)
+		}
 		return door.Verdict{}, nil
 	}
 	v, err := s.view(ctx, age)
@@ -152,6 +159,9 @@ func (s *doorServer) claim(ctx context.Context, from agent.Caller, r agent.RoleR
 // of a CA that is being replaced can make one for any instance, but not with that instance's key.
 func (s *doorServer) Keys(ctx context.Context, from agent.Caller, r agent.KeysRequest) (reply agent.KeysReply, err error) {
 	v, err := s.view(ctx, viewAge)
+	if err == nil && !slices.ContainsFunc(v.Records, func(m member.Record) bool { return m.Inst == from.Inst }) {
+		v, err = s.view(ctx, 0) // it has just got its role
+	}
 	if err != nil {
 		return reply, err
 	}
@@ -168,7 +178,7 @@ func (s *doorServer) Keys(ctx context.Context, from agent.Caller, r agent.KeysRe
 		return reply, fmt.Errorf("the directory has no member %s with this key; only members get keys: %w", from.Inst, agent.ErrRefused)
 	}
 	own := s.fabric.Keys.State()
-	if reply.Soon = v.keys(own).Due(); row.Role == member.Worker && len(revoked) > r.Revoked {
+	if reply.Soon = v.keys(own).Due(); row.Role == member.Worker && digest(revoked) != r.Revoked {
 		reply.Revoked = revoked
 	}
 	if v.closed && row.TPM == "" {
@@ -176,7 +186,12 @@ func (s *doorServer) Keys(ctx context.Context, from agent.Caller, r agent.KeysRe
 			err = s.directory.db.RecordTPM(ctx, row.Inst, r.TPM)
 		}
 	}
-	if err != nil || own.Compare(r.Has) <= 0 {
+	if own.Compare(r.Has) < 0 {
+		s.ahead.Store(true)
+	}
+	// A worker never leaves a CA that it has taken, so it gets none that may be lost with one control plane.
+	early := row.Role == member.Worker && own.Rotates && own.Step == member.KeysAccept && s.agreed.Load() < int64(own.CA)
+	if err != nil || own.Compare(r.Has) <= 0 || early {
 		return reply, err
 	}
 	keys, err := s.fabric.Keys.Export(row.Role == member.ControlPlane)
@@ -184,6 +199,16 @@ func (s *doorServer) Keys(ctx context.Context, from agent.Caller, r agent.KeysRe
 		reply.Sealed, err = s.fabric.Trust.Seal(r.PublicKey, keys)
 	}
 	return reply, err
+}
+
+// digest stands for a list of removed instances, which a restore may shorten.
+func digest(revoked []member.Revoked) string {
+	var insts []string
+	for _, r := range revoked {
+		insts = append(insts, r.Inst)
+	}
+	slices.Sort(insts)
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(insts, " "))))
 }
 
 // status reads nothing: it is what was last seen.
@@ -250,6 +275,9 @@ func doorChange(was, is cluster.Enrol, servers func() []member.Status) (refused 
 		if s.Role == member.ControlPlane && !s.Time.IsZero() && (s.Door == nil || s.Agent.State == member.AgentTrial) {
 			return fmt.Sprintf("the agent of %s is of an earlier release or on trial, and would go on admitting everybody: upgrade the agents first, and close the door afterwards", s.Name), nil
 		}
+		if s.Role == member.ControlPlane && s.Time.IsZero() {
+			next = append(next, fmt.Sprintf("DANGER: %s does not answer. If it comes back with an agent of an earlier release, it admits everybody until that is upgraded.", s.Name))
+		}
 	}
-	return "", []string{"This closes the door. Members stay, also those that are off. New servers need an invitation or an approval: docs/joining.md."}
+	return "", append(next, "This closes the door. Members stay, also those that are off. New servers need an invitation or an approval: docs/joining.md.")
 }

@@ -319,7 +319,7 @@ func TestRotateAgentCA(t *testing.T) {
 		if _, err := server.Replace(t.Context(), true, "w2"); err != nil {
 			t.Fatal(err)
 		}
-		if pass(keysEvery + viewAge); w.named("w1").keys.Revoked() != 1 {
+		if pass(keysEvery + viewAge); w.named("w1").keys.refuses() != 1 {
 			t.Error("the worker has not heard that w2 was removed")
 		}
 	})
@@ -353,5 +353,30 @@ func TestWhatAWorkerOpens(t *testing.T) {
 		if reply, err := calls.ClaimRole(ctx, plane, agent.RoleRequest{Name: "w1", Address: calls.self.address, Eligible: true}); err != nil || reply.Role != member.Worker {
 			t.Errorf("another role: %+v, %v", reply, err)
 		}
+	})
+}
+
+// A worker that got its role, and then slept through the first control plane's end of kubeadm init.
+func TestBackBeforeItHeardOfTheSeal(t *testing.T) {
+	inWorld(t, 1, 4, func(t *testing.T, w *world) {
+		w.cluster.Spec.Servers.Enrol.By = cluster.EnrolKnown
+		initEnds := make(chan struct{})
+		w.named("cp1").initBlocks = initEnds
+		w.boot("cp1", "w1", "w2", "w3", "w4")
+		w.until(time.Minute, "all roles", func() error {
+			if len(w.rows) < 5 {
+				return fmt.Errorf("%d", len(w.rows))
+			}
+			return nil
+		})
+		w.powerOff("w4")
+		close(initEnds)
+		closed := member.KeyState{Serial: 1, Closed: true}
+		w.awaitKeys(closed, "cp1")
+		if err := w.named("w4").keys.Advance(closed); err != nil { // faster than its fence
+			t.Fatal(err)
+		}
+		w.boot("w4")
+		w.formed(2*time.Minute, "w4")
 	})
 }

@@ -18,9 +18,7 @@ type MemberKeys interface {
 	Import(keys []byte) error
 	// Stale says that this server has no certificate of the CA that signs now.
 	Stale() bool
-	// Revoked counts the instances that this server refuses. Revoke is for a worker: on control
-	// planes the directory keeps the list.
-	Revoked() int
+	// Revoke is for a worker: on control planes the directory keeps the list.
 	Revoke(all []member.Revoked) error
 }
 

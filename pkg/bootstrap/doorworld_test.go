@@ -44,7 +44,7 @@ func (k *fakeKeys) Import(keys []byte) error {
 	return errors.Join(json.Unmarshal(keys, &next), k.Advance(next))
 }
 
-func (k *fakeKeys) Revoked() int {
+func (k *fakeKeys) refuses() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.revoked)

@@ -26,6 +26,7 @@ type keyKeeper struct {
 	registration *registration
 	members      func(context.Context) ([]member.Status, error)
 	begun        chan struct{}
+	revoked      string // digest of the list that was last stored
 
 	stepping sync.Mutex
 	looked   bool // at the keys of all members, since the agent started
@@ -64,6 +65,9 @@ func (k *keyKeeper) planes() []agent.Peer {
 	planes := k.controlPlanes(k.fence.read())
 	for _, m := range k.fabric.Restore.Members() {
 		if p := (agent.Peer{Inst: m.Inst, Address: m.Address}); m.Role == member.ControlPlane && m.Inst != k.self.Inst && !slices.Contains(planes, p) {
+			if !k.isControlPlane() {
+				p.Inst = "" // it may have been reinstalled; the lineage tells the cluster from an impostor
+			}
 			planes = append(planes, p)
 		}
 	}
@@ -96,7 +100,7 @@ func (k *keyKeeper) fetch(ctx context.Context) (soon bool, err error) {
 
 func (k *keyKeeper) fetchFrom(ctx context.Context, p agent.Peer) (soon bool, err error) {
 	keys, knocker := k.fabric.Keys, k.registration.knocker
-	request := agent.KeysRequest{Has: keys.State(), Revoked: keys.Revoked(), TPM: knocker.endorsement(ctx, false).Hash()}
+	request := agent.KeysRequest{Has: keys.State(), Revoked: k.revoked, TPM: knocker.endorsement(ctx, false).Hash()}
 	if request.PublicKey, err = k.fabric.Trust.Receiver(); err != nil {
 		return false, err
 	}
@@ -108,7 +112,9 @@ func (k *keyKeeper) fetchFrom(ctx context.Context, p agent.Peer) (soon bool, err
 		}
 	}
 	if err == nil && reply.Revoked != nil {
-		err = keys.Revoke(reply.Revoked)
+		if err = keys.Revoke(reply.Revoked); err == nil {
+			k.revoked = digest(reply.Revoked)
+		}
 	}
 	// A TPM may take longer than one call may.
 	return reply.Soon || reply.WantsTPM && knocker.endorsement(context.WithoutCancel(ctx), true) != nil, err
@@ -139,6 +145,9 @@ func (k *keyKeeper) advance(ctx context.Context) (due bool, err error) {
 		}
 	}
 	keys := v.keys(k.fabric.Keys.State())
+	if k.door.ahead.Swap(false) {
+		k.looked = false
+	}
 	if err != nil || k.looked && !keys.Due() {
 		k.door.waiting.Store(nil)
 		return false, err
@@ -147,7 +156,9 @@ func (k *keyKeeper) advance(ctx context.Context) (due bool, err error) {
 		return false, err
 	}
 	next, waits := keys.Next()
-	k.looked = true
+	if k.looked = true; keys.Own.Rotates && keys.PlanesAgree() {
+		k.door.agreed.Store(int64(keys.Own.CA))
+	}
 	if k.door.waiting.Store(&waits); next == keys.Own {
 		return keys.Due(), nil
 	}
@@ -159,6 +170,8 @@ func (k *keyKeeper) look(ctx context.Context, keys *door.Keys, v *doorView) erro
 	rows, err := k.door.directory.Members(ctx)
 	ready := slices.DeleteFunc(rows, func(m member.Member) bool { return m.Role != member.ControlPlane || m.Phase != member.Ready })
 	keys.Forming = len(ready) < min(2, v.Spec.Servers.ControlPlanes) && (v.Founded.IsZero() || k.now().Sub(v.Founded) < door.FoundingTime)
+	restores, _ := k.fabric.Restore.State() // else status says so
+	keys.Restored = restores.Life.Number > 0
 	keys.InSight = func(inst string) bool { _, visible := k.door.absences.of(inst, k.now()); return visible }
 	if err != nil || k.looked && keys.Own.Step == member.KeysSettled {
 		return err

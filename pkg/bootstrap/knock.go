@@ -12,6 +12,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/invitation"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -93,8 +94,12 @@ func (k *knocker) endorsement(ctx context.Context, ask bool) *agent.Endorsement 
 
 // enrol asks until one signs.
 func (k *knocker) enrol(ctx context.Context, planes []agent.Peer, csr []byte) (e agent.Enrolment, err error) {
+	key, err := k.fabric.Trust.KeyOf(csr)
+	if err != nil {
+		return e, err
+	}
 	request := agent.EnrolRequest{CSR: csr, Knock: agent.Knock{
-		Name: k.self.Node.Name, Joining: k.joining(), Invitation: k.cluster.Spec.Join.Invitation.Reveal(), TPM: k.endorsement(ctx, false),
+		Name: k.self.Node.Name, Joining: k.joining(), Invitation: invitation.Show(k.cluster.Spec.Join.Invitation.Reveal(), key), TPM: k.endorsement(ctx, false),
 	}}
 	var signer agent.Peer
 	ask := func(ctx context.Context, p agent.Peer) (err error) {
@@ -109,17 +114,18 @@ func (k *knocker) enrol(ctx context.Context, planes []agent.Peer, csr []byte) (e
 	if err != nil || e.Challenge == nil {
 		return e, err
 	}
-	key, err := k.fabric.Trust.KeyOf(csr)
-	if err == nil {
-		request.Knock.Answer, err = k.tpm.Answer(ctx, e.Challenge, key)
-	}
-	if err == nil {
+	if request.Knock.Answer, err = k.tpm.Answer(ctx, e.Challenge, key); err == nil {
 		err = askOne(ctx, []agent.Peer{signer}, ask)
 	}
 	if err == nil && e.Challenge != nil {
 		err = fmt.Errorf("%s did not accept the answer of this server's TPM; it is asked again", signer.Address)
 	}
 	return e, err
+}
+
+// behindDoor says that this server has nothing more to learn from those who only have the secret.
+func (s *session) behindDoor() bool {
+	return s.fabric.Keys.State().Closed && s.fence.read().Phase == election.PhaseSealed
 }
 
 // fenceQuestion is what a member makes of a message to its fence once the door is closed. Anybody

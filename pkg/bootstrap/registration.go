@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"strings"
@@ -162,7 +163,8 @@ func (r *registration) claim(ctx context.Context, d election.Decree, eligible bo
 	if err == nil {
 		r.directory.heard(reply.Generation)
 	}
-	if errors.Is(err, agent.ErrUnapproved) { // its admission went with a lost directory, or the door has closed since
+	// Since it enrolled, the door has closed, its admission went with a lost directory, or the CA was replaced.
+	if errors.Is(err, agent.ErrUnapproved) || errors.As(err, &x509.UnknownAuthorityError{}) {
 		err = cmp.Or(r.certify(ctx, d, r.controlPlanes(d)), err)
 	}
 	return reply.Role, err

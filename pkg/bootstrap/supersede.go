@@ -34,7 +34,7 @@ func (s *fenceServer) Fence(ctx context.Context, from agent.Caller, message []by
 	}
 	m.Name = member.NameOf(from.Inst, m.Name)
 	sender := election.Sender{Inst: from.Inst, HW: from.HW}
-	if s.fabric.Keys.State().Closed {
+	if s.behindDoor() {
 		sender, m = fenceQuestion(m)
 	}
 	answers, err := s.fence.ask(ctx, sender, m)

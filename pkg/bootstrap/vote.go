@@ -90,7 +90,7 @@ func (v *voter) send(ctx context.Context, to string, m election.Message) ([]elec
 		if err != nil {
 			return nil, fmt.Errorf("answer of %s: %w", p.Address, err)
 		}
-		if v.fabric.Keys.State().Closed && !acknowledges(answer, m) {
+		if v.behindDoor() && !acknowledges(answer, m) {
 			continue
 		}
 		answer.Name = member.NameOf(from.Inst, answer.Name)

@@ -90,6 +90,7 @@ func (c Cluster) admitted(k Knock) (v Verdict) {
 	for _, a := range c.Admissions {
 		switch {
 		case a.Fingerprint != own || a.Inst != "" && (a.Inst != k.Inst || a.HW != k.HW):
+		case a.By == member.ByFounding && (c.had(k.HW) || !c.Now.Before(c.Founded.Add(FoundingTime))): // it is not kept for later
 		case a.By == member.ByApproval:
 			return Verdict{Admission: a, Write: a.Inst == ""}
 		case a.Name == "" || k.Name == "" || a.Name == k.Name:
@@ -143,7 +144,7 @@ func (c Cluster) FreePlaces() int { return c.Spec.Servers.Expect - len(c.founder
 func (c Cluster) founders() map[string]bool {
 	taken, recorded := map[string]bool{}, map[string]bool{}
 	for _, r := range c.Records {
-		if recorded[r.Inst] = true; !r.Extra && !r.Removed {
+		if recorded[r.Inst] = true; !r.Extra { // one that was removed frees no place
 			taken[r.HW] = true
 		}
 	}
@@ -175,7 +176,7 @@ func (c Cluster) invited(k Knock) Verdict {
 	if k.Invitation == "" {
 		return Verdict{}
 	}
-	i, err := invitation.Verify(k.Invitation, c.Spec.Servers.Enrol.Inviters, invitation.Cluster{SpecID: c.Spec.ID, CA: c.CA})
+	i, err := invitation.Verify(k.Invitation, k.Key, c.Spec.Servers.Enrol.Inviters, invitation.Cluster{SpecID: c.Spec.ID, CA: c.CA})
 	switch {
 	case err != nil:
 		return no("%v", err)

@@ -17,7 +17,7 @@ import (
 // founding place that is not free any more. All have been out of sight for an hour.
 func formed() Cluster {
 	c := Cluster{CA: "ca", Now: time.Date(2027, 1, 2, 0, 0, 0, 0, time.UTC), Absence: func(string) (time.Duration, bool) { return time.Hour, false }}
-	c.Founded, c.Spec.Servers.Expect = c.Now.Add(-FoundingTime), 4
+	c.Founded, c.Spec.Servers.Expect = c.Now.Add(-FoundingTime), 5
 	c.Spec.Servers.Enrol.Hardware = []string{"listed", "listed TPM", "hw-gone", "TPM"}
 	for _, r := range []member.Record{{Name: "cp1", Role: member.ControlPlane, TPM: "TPM"}, {Name: "cp2", Role: member.ControlPlane}, {Name: "w1", Role: member.Worker}, {Name: "gone", Removed: true}} {
 		r.Inst, r.HW, r.Key, r.Address = "inst-"+r.Name, "hw-"+r.Name, "key-"+r.Name, netip.MustParseAddr("10.0.0.1")
@@ -32,6 +32,7 @@ func TestDecide(t *testing.T) {
 		public, _ := invitation.Public(key)
 		c.Spec.Servers.Enrol.Inviters = []string{public}
 		k.Invitation, _ = invitation.Invitation{Until: c.Now.Unix() + 1, Servers: 1, Workers: true}.Sign(key, invitation.Cluster{CA: c.CA})
+		k.Invitation = invitation.Show(k.Invitation, k.Key)
 	}
 	young := func(c *Cluster, _ *Knock) { c.Now = c.Now.Add(-time.Second) }
 	given := func(a member.Admission) func(*Cluster, *Knock) {
@@ -50,6 +51,9 @@ func TestDecide(t *testing.T) {
 		{Knock{}, changes{func(c *Cluster, _ *Knock) { c.Founded = time.Time{} }}, "Kubernetes does not say"},
 		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Inst: "faster", HW: "faster"})}, "it has no invitation"},
 		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Inst: "wiped", HW: "hw"})}, "founding limit=2"},
+		{Knock{}, changes{young, func(c *Cluster, _ *Knock) { c.Spec.Servers.Expect = 4 }}, "it has no invitation"},
+		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Fingerprint: own, Inst: "inst", HW: "hw"})}, "founding written"},
+		{Knock{}, changes{given(member.Admission{By: member.ByFounding, Fingerprint: own, Inst: "inst", HW: "hw"})}, "founding places were free"},
 		{Knock{Inst: "inst-w1", HW: "hw-w1", Key: "key-w1"}, nil, "member"},
 		{Knock{Inst: "inst-w1", HW: "hw-w1"}, changes{young}, "it has no invitation"},
 		{Knock{Inst: "inst-gone", HW: "hw-gone", Key: "key-gone"}, changes{young}, "has admitted a server before"},
@@ -139,7 +143,8 @@ func TestNextKeys(t *testing.T) {
 		{Keys{Own: closed}, closed, ""}, // a spec that is no later opens nothing
 		{Keys{Own: state{Revision: 1}, Known: true}, state{Revision: 1}, ""},
 		{Keys{Own: closed, Revision: 1}, state{Serial: 2, Revision: 1, Step: member.KeysAccept}, ""},
-		{Keys{Others: other(member.Worker, "w1", &member.DoorStatus{Keys: closed})}, accept, ""},
+		{Keys{Others: other(member.Worker, "w1", &member.DoorStatus{Keys: closed})}, state{}, ""},
+		{Keys{Restored: true, Others: other(member.Worker, "w1", &member.DoorStatus{Keys: closed})}, accept, ""},
 		{Keys{Own: closed, Known: true, Others: other(member.Worker, "w1", &member.DoorStatus{Keys: state{Serial: 2}})}, closed, ""},
 		{Keys{Own: rotating, Known: true, Others: other(member.ControlPlane, "off", nil)}, rotating, "power it on"},
 		{Keys{Own: rotating, Known: true, Others: other(member.Worker, "older", nil)}, rotating, "earlier release"},

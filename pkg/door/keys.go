@@ -14,9 +14,10 @@ type Keys struct {
 	Revision uint64 // of that spec
 	// Forming says that the first control plane may still have to be superseded, which takes
 	// votes by the secret.
-	Forming bool
-	Others  []member.Status // all other members; one that does not answer has no time
-	InSight func(inst string) bool
+	Forming  bool
+	Restored bool            // etcd was, once
+	Others   []member.Status // all other members; one that does not answer has no time
+	InSight  func(inst string) bool
 }
 
 // Due says that there is a step to do, now or soon.
@@ -55,7 +56,7 @@ func (k Keys) Next() (next member.KeyState, waits string) {
 func (k Keys) closedElsewhere() (serial uint64, found bool) {
 	const plausible = 1000 // changes since that snapshot
 	for _, s := range k.Others {
-		if s.Door == nil || s.Role != member.Worker || k.Own.Closed || k.Own.Step != member.KeysSettled {
+		if !k.Restored || s.Door == nil || s.Role != member.Worker || k.Own.Closed || k.Own.Step != member.KeysSettled {
 			continue
 		}
 		if theirs := s.Door.Keys; theirs.Closed && theirs.CA == k.Own.CA && theirs.Serial > k.Own.Serial && theirs.Serial-k.Own.Serial < plausible {
@@ -83,6 +84,13 @@ func (k Keys) behind() string {
 		}
 	}
 	return ""
+}
+
+// PlanesAgree says that all control planes have these keys, or later ones.
+func (k Keys) PlanesAgree() bool {
+	return !slices.ContainsFunc(k.Others, func(s member.Status) bool {
+		return s.Role == member.ControlPlane && (s.Door == nil || s.Door.Keys.Compare(k.Own) < 0)
+	})
 }
 
 // Rotate begins to replace the agent CA, or says why it cannot.

@@ -6,11 +6,13 @@ package invitation
 
 import (
 	"crypto/ed25519"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -48,35 +50,57 @@ func parseKey(key string) (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-func (c Cluster) statement(body []byte) []byte {
-	return append([]byte("muster invitation v1\x00"+c.SpecID+"\x00"+c.CA+"\x00"), body...)
+func (c Cluster) statement(body, bearer []byte) []byte {
+	return slices.Concat([]byte("muster invitation v1\x00"+c.SpecID+"\x00"+c.CA+"\x00"), body, bearer)
 }
 
-// Sign returns the invitation as it stands in user-data.
+// signedSize is that of the fields and the inviter's signature.
+var signedSize = binary.Size(Invitation{}) + ed25519.SignatureSize
+
+var text = base64.RawURLEncoding
+
+// Sign returns the invitation as it stands in user-data. It ends with a key of its own, so that a
+// server can show it without giving it away.
 func (i Invitation) Sign(key string, c Cluster) (string, error) {
 	private, err := parseKey(key)
 	if err != nil {
 		return "", err
 	}
 	body, err := binary.Append(nil, binary.BigEndian, i)
-	return base64.RawURLEncoding.EncodeToString(append(body, ed25519.Sign(private, c.statement(body))...)), err
+	seed := sha256.Sum256(c.statement(body, private.Seed()))
+	bearer := ed25519.NewKeyFromSeed(seed[:]).Public().(ed25519.PublicKey)
+	return text.EncodeToString(slices.Concat(body, ed25519.Sign(private, c.statement(body, bearer)), seed[:])), err
 }
 
-// Verify returns an invitation that one of the inviters signed for this cluster. It does not
-// look at the time.
-func Verify(text string, inviters []string, c Cluster) (i Invitation, err error) {
-	data, err := base64.RawURLEncoding.DecodeString(text)
-	size := binary.Size(i)
-	if err != nil || len(data) != size+ed25519.SignatureSize {
+// Show is what a server sends of its invitation: anybody with the secret may pose as a control
+// plane. It is good for that server's key only.
+func Show(invitation, key string) string {
+	data, err := text.DecodeString(invitation)
+	if err != nil || len(data) != signedSize+ed25519.SeedSize {
+		return strings.Repeat("?", min(len(invitation), 1)) // none, or a damaged one
+	}
+	bearer := ed25519.NewKeyFromSeed(data[signedSize:])
+	return text.EncodeToString(slices.Concat(data[:signedSize], bearer.Public().(ed25519.PublicKey), ed25519.Sign(bearer, []byte(key))))
+}
+
+// Verify returns an invitation that one of the inviters signed for this cluster, and that the
+// server with this key has. It does not look at the time.
+func Verify(shown, key string, inviters []string, c Cluster) (i Invitation, err error) {
+	data, err := text.DecodeString(shown)
+	if err != nil || len(data) != signedSize+ed25519.PublicKeySize+ed25519.SignatureSize {
 		return i, errors.New("its invitation is damaged")
 	}
+	body, bearer := data[:binary.Size(i)], data[signedSize:][:ed25519.PublicKeySize]
 	signed := slices.ContainsFunc(inviters, func(inviter string) bool {
 		public, err := base64.StdEncoding.DecodeString(inviter)
-		return err == nil && len(public) == ed25519.PublicKeySize && ed25519.Verify(public, c.statement(data[:size]), data[size:])
+		return err == nil && len(public) == ed25519.PublicKeySize && ed25519.Verify(public, c.statement(body, bearer), data[len(body):signedSize])
 	})
-	if !signed {
+	switch {
+	case !signed:
 		return i, errors.New("its invitation is for another cluster, or signed by none of spec.servers.enrol.inviters")
+	case !ed25519.Verify(bearer, []byte(key), data[signedSize+len(bearer):]):
+		return i, errors.New("it shows the invitation of another server")
 	}
-	_, err = binary.Decode(data[:size], binary.BigEndian, &i)
+	_, err = binary.Decode(body, binary.BigEndian, &i)
 	return i, err
 }

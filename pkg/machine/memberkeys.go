@@ -137,8 +137,6 @@ func (k memberKeys) Stale() bool {
 	return ring == nil || ring.Stale()
 }
 
-func (k memberKeys) Revoked() int { return len(k.refused.list.Insts()) }
-
 func (k memberKeys) Revoke(all []member.Revoked) error {
 	data, err := revocation.Marshal(all)
 	if err = errors.Join(err, os.MkdirAll(filepath.Dir(k.refused.path), 0o700)); err != nil {

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// gateway is etcd's JSON gateway (etcd 3.5 to 3.7), as far as members go.
+// gateway is etcd's JSON gateway (etcd 3.5 to 3.7), as far as members and health go.
 func (e *etcd) gateway() http.Handler {
 	mux := http.NewServeMux()
 	serve := func(path string, act func(*database, memberRequest) (etcdMember, error)) {
@@ -46,6 +46,11 @@ func (e *etcd) gateway() http.Handler {
 	serve("add", addMember)
 	serve("promote", promoteMember)
 	serve("remove", removeMember)
+	mux.HandleFunc("GET /health", func(w http.ResponseWriter, _ *http.Request) {
+		if e.quorum() != nil {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
 	return mux
 }
 

@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-fence check-kubeadm e2e crash-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
+.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -98,6 +98,13 @@ image: root build ## build the disk of the test servers (cold: about 10 minutes)
 
 e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1: also what takes long; RUN=TestYears: one test)
 	MUSTER_E2E=$(if $(ALL),all,1) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -p 1 -timeout $(if $(ALL),5h,60m) -run '$(RUN)' ./test/rig/... ./test/e2e/...
+
+check-pages: go ## look at the report in Chromium, keep the pictures in bin/pages, and check the metrics with promtool
+	test/need.sh pages
+	MUSTER_PAGES=$(CURDIR)/bin/pages $(PURE) go test -count=1 ./pkg/report ./pkg/metrics
+
+fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (12 minutes)
+	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e
 
 crash-table: image ## take the power from a server at every point of its way into the cluster, and print the table (45 minutes; ROUND=05: one of 21 formations)
 	rm -f bin/crash-table.md

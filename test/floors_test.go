@@ -26,12 +26,12 @@ var floors = map[string]int{
 	// Nouns.
 	"pkg/cluster": 0, "pkg/completion": 0, "pkg/device": 0, "pkg/encryption": 0, "pkg/invitation": 0, "pkg/member": 0, "pkg/layout": 0, "units": 0,
 	// Pure functions from nouns to nouns, and how programs talk.
-	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
+	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/metrics": 1, "pkg/timeline": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
 	// The flow, the hands, and the generator.
 	"pkg/bootstrap": 2, "cmd/userdata": 2,
 	"pkg/addons": 2, "pkg/announce": 2, "pkg/artifact": 2, "pkg/bake": 2, "pkg/cloudinit": 2, "pkg/directory": 2, "pkg/discovery": 2, "pkg/drive": 2, "pkg/durable": 2, "pkg/events": 2, "pkg/firewall": 2, "pkg/gossip": 2,
 	"pkg/host": 2, "pkg/identity": 2, "pkg/kubeadm": 2, "pkg/loadbalancer": 2, "pkg/metadata": 2, "pkg/network": 2,
-	"pkg/restore": 2, "pkg/rpc": 2, "pkg/snapshot": 2,
+	"pkg/doctor": 2, "pkg/report": 2, "pkg/support": 2, "pkg/restore": 2, "pkg/rpc": 2, "pkg/snapshot": 2,
 	"pkg/systemd": 2, "pkg/tpm": 2, "pkg/upgrade": 2,
 	// The hands given to the flow.
 	"pkg/machine": 3,

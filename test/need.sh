@@ -2,7 +2,7 @@
 # Installs the Debian packages that a make target lacks, and says which and why.
 # It looks for the commands themselves, so a machine that has them is not touched.
 #
-#   test/need.sh build|test|e2e|dist
+#   test/need.sh build|test|e2e|pages|dist
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin
@@ -42,6 +42,11 @@ swtpm                     swtpm                  their TPMs
 mount                     mount                  their disks
 unshare                   util-linux             their namespaces"
 
+pages="
+chromium                  chromium               tests look at the report in a browser
+/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf fonts-dejavu-core which needs a font
+promtool                  prometheus             tests check metrics, alert rules and the dashboard"
+
 case $(uname -m) in
 aarch64) cross=x86-64 compiler=x86_64-linux-gnu-gcc ;;
 *) cross=aarch64 compiler=aarch64-linux-gnu-gcc ;;
@@ -51,8 +56,8 @@ $compiler gcc-$cross-linux-gnu links the agent for the other architecture
 git                       git                    the release names its commit"
 
 case ${1:-} in
-build | test | e2e | dist) table=${!1} ;;
-*) echo "usage: test/need.sh build|test|e2e|dist" >&2; exit 64 ;;
+build | test | e2e | pages | dist) table=${!1} ;;
+*) echo "usage: test/need.sh build|test|e2e|pages|dist" >&2; exit 64 ;;
 esac
 
 packages=()
@@ -104,7 +109,7 @@ if ! install 3>&2 >"$log" 2>&1; then
 	echo "make: apt-get install ${packages[*]} failed; its last lines stand above" >&2
 	exit 69
 fi
-for service in bird2:bird.service frr:frr.service; do
+for service in bird2:bird.service frr:frr.service prometheus:prometheus.service; do
 	if has "${service%:*}" && [ -d /run/systemd/system ]; then
 		echo "make: stopping and disabling ${service#*:}, which the package started; tests start their own" >&2
 		"${as_root[@]}" systemctl disable --quiet --now "${service#*:}"

@@ -53,7 +53,7 @@ func TestOtherPrefix(t *testing.T) {
 func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 	have := all(t)
 	want := []string{
-		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM,
+		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
 	}
@@ -107,6 +107,7 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitUpgrade, "ConditionPathExists=" + layout.Upgrade},
 		{layout.UnitRoutes, "ConditionPathExists=" + layout.Device},
 		{layout.UnitTPM, "ExecStart=" + p.Agent() + " tpm --for-agent " + layout.TPM},
+		{layout.UnitNotice, "cat " + layout.Notice},
 		{layout.UnitDrive, "ExecStart=" + p.Agent() + " drive"},
 		{layout.UnitDrive, "RuntimeDirectory=" + strings.TrimPrefix(layout.Drive, "/run/")},
 		{layout.UnitAnnounce, "ExecCondition=+" + p.Agent() + " fence check-announce"},

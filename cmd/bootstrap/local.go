@@ -41,6 +41,7 @@ func localHandler(server *bootstrap.Server) http.Handler {
 		return serverList{Version: statusVersion, Causes: causes, Servers: servers}, nil
 	})
 	handleAgent(mux, server)
+	handleLooks(mux, server)
 	handlePeers(mux, server)
 	handleOrders(mux, server)
 	handleMembers(mux, server)

@@ -25,7 +25,7 @@ func program() cli.Program {
 	return cli.Program{
 		Name: "bootstrap", Width: 10, Values: flagValues,
 		Commands: []cli.Command{
-			agentCommand, statusCommand, peersCommand, metadataCommand, driveCommand, tpmCommand, applyCommand, snapshotCommand, restoreCommand, recoverCommand, quorumCommand,
+			agentCommand, statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand, driveCommand, tpmCommand, applyCommand, snapshotCommand, restoreCommand, recoverCommand, quorumCommand,
 			supersedeCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand,
 			fenceCommand, announceCommand, directoryCommand, upgradeCommand, etcdDataCommand, netCommand, bakeCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Help: completionHelp}, program),

@@ -18,15 +18,19 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const statusHelp = `bootstrap status shows the progress of every server, and what it waits for.
+const statusHelp = `bootstrap status shows the progress of every server, and what it waits for. In a formed cluster
+lines that begin with PROBLEM come first: the causes, in the order of what to do.
 
-Usage: bootstrap status [-o table|json]
+Usage: bootstrap status [-o table|json] [--watch [--timeout TIME]]
 
 Examples:
   bootstrap status                       # a table of all servers, from any of them
   bootstrap status -o json | jq '.servers[] | select(.phase != "ready")'
+  bootstrap status --watch               # redraws on 80x24, until Ctrl-C
+  bootstrap status --watch --timeout 10m # ends as soon as all is well
 
-Exit codes: 0 done, 69 the agent does not answer (see journalctl -u muster), 77 not root.
+Exit codes: 0 done; with --watch: all servers are ready and there is no problem, else 1.
+64 wrong command line, 69 the agent does not answer (see journalctl -u muster), 77 not root.
 `
 
 // serverList is what status -o json prints. Version 1 (docs/formats.md).
@@ -36,12 +40,12 @@ type serverList struct {
 	Servers []member.Status   `json:"servers"`
 }
 
-var statusCommand = view("status", "show the progress of every server, and what it waits for", statusHelp, readStatus, func(w io.Writer, list serverList) error {
+var statusCommand = withWatch(view("status", "show the progress of every server, and what it waits for", statusHelp, readStatus, func(w io.Writer, list serverList) error {
 	for _, c := range list.Causes {
 		fmt.Fprintln(sentences{w}, "PROBLEM:", oneLine(c.Text))
 	}
 	return writeTable(w, list.Servers)
-})
+}))
 
 // view is a command that prints what the agent tells on its socket.
 func view[T any](name, summary, help string, read func(ctx context.Context, socket string) (T, error), table func(io.Writer, T) error) cli.Command {
@@ -85,7 +89,7 @@ func writeTable(w io.Writer, servers []member.Status) error {
 	fmt.Fprintln(table, "NAME\tADDRESS\tROLE\tPHASE\tSINCE\tDECREE\tVOTES\tELASTIC IP\tCERTS END"+title)
 	for _, s := range servers {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n",
-			cluster.Visible(cmp.Or(s.Name, "?")), address(s), cluster.Visible(cmp.Or(string(s.Role), "-")), phaseOf(s),
+			cluster.Visible(cmp.Or(s.Name, "?")), address(s), cluster.Visible(cmp.Or(string(s.Role), "-")), cluster.Visible(s.Condition()),
 			since(s), decree(s.Decree), votes(s.Decree), elasticIPs(s), certificatesEnd(s), spec(s))
 	}
 	if err := table.Flush(); err != nil {
@@ -210,14 +214,6 @@ func (w sentences) Write(p []byte) (int, error) {
 var agentStates = map[string]string{
 	member.AgentNext:    "the upgrade starts in a moment",
 	member.AgentFetches: "it is being downloaded",
-}
-
-// phaseOf does not show the last word of a server that no longer answers.
-func phaseOf(s member.Status) string {
-	if !s.SilentSince.IsZero() {
-		return "silent"
-	}
-	return cluster.Visible(cmp.Or(string(s.Phase), "?"))
 }
 
 // revisionOf is the last column: the revision of the spec that a server runs by.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"runtime"
 	"runtime/debug"
@@ -16,6 +17,7 @@ import (
 	"github.com/mustermetal/muster/pkg/drive"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
+	"github.com/mustermetal/muster/pkg/metrics"
 )
 
 const agentHelp = `bootstrap agent brings this server into its cluster and keeps it there. It runs in
@@ -45,7 +47,8 @@ var agentCommand = cli.Command{
 			if err != nil {
 				return err
 			}
-			log := newLog(s.Err, *debug)
+			counts := metrics.Count(newLog(s.Err, *debug).Handler())
+			log := slog.New(counts)
 			frugal()
 			hands, err := machine.Open(ctx, machine.OpenRevisions(c, layout.Spec), log)
 			if err != nil {
@@ -53,6 +56,7 @@ var agentCommand = cli.Command{
 			}
 			go machine.ScrubUserData(ctx, c, log)
 			return bootstrap.New(hands).Run(ctx, func(ctx context.Context, server *bootstrap.Server) error {
+				go machine.ServeMetrics(ctx, hands.Cluster.Spec.Ports.Metrics, server, counts, log)
 				return serveLocal(ctx, layout.Socket, server, func() { machine.Ready(ctx, server.Alive, log) })
 			})
 		}

@@ -13,6 +13,23 @@ type Upkeep[Who any] interface {
 	Upkeep(ctx context.Context, who Who, request UpkeepRequest) (UpkeepReply, error)
 	// Snapshots lists those on any server, the newest first.
 	Snapshots(ctx context.Context, who Who, request SnapshotsRequest) ([]member.Snapshot, error)
+	// Look is for a person: any server checks itself before it answers.
+	Look(ctx context.Context, who Who, request LookRequest) (LookReply, error)
+}
+
+// LookRequest says what is wanted beside the status.
+type LookRequest struct {
+	Marks   bool     `json:"marks,omitempty"`
+	Reach   []uint16 `json:"reach,omitempty"`   // ports of the caller to try
+	Support bool     `json:"support,omitempty"` // for control planes only
+}
+
+// LookReply has it.
+type LookReply struct {
+	Status    member.Status `json:"status"`
+	Marks     []member.Mark `json:"marks,omitempty"`
+	Unreached []uint16      `json:"unreached,omitempty"`
+	Support   []byte        `json:"support,omitempty"` // a compressed tar
 }
 
 // UpkeepStep is what a control plane does for a caller. Each may be asked for again.
@@ -23,6 +40,7 @@ const (
 	UpkeepDrain    UpkeepStep = "drain"    // cordon the caller's node, and evict its pods
 	UpkeepUncordon UpkeepStep = "uncordon" // unless a person cordoned it
 	UpkeepReport   UpkeepStep = "report"   // tell people, in Kubernetes, what the caller did
+	UpkeepProblem  UpkeepStep = "problem"  // the same of what is wrong with it; no text: nothing any more
 	UpkeepCA       UpkeepStep = "ca"       // send the certificate of the cluster CA
 	UpkeepEdits    UpkeepStep = "edits"    // name what was changed by hand in the manifests here
 )

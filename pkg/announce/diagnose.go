@@ -84,6 +84,8 @@ func noteReason(p plan.Peer, f facts) string {
 	switch {
 	case f.note.untold && f.note.code == 0:
 		return fmt.Sprintf("AS mismatch suspected: %s answers the OPEN message with a notification, as it does when it knows this server by another AS number than %d (customer_as of the metadata); its log has the code", p.Address, f.as)
+	case f.note.sent && f.note.code == bgp.BGP_ERROR_HOLD_TIMER_EXPIRED:
+		return fmt.Sprintf("%s has stopped answering (hold timer expired): it is off, or packets are lost", p.Address)
 	case badAS && f.note.sent:
 		return fmt.Sprintf("AS mismatch: %s has another AS number than %d, which the metadata gives it (peer_as): correct it at the router or at the provider", p.Address, p.AS)
 	case badAS:

@@ -165,7 +165,8 @@ func TestReason(t *testing.T) {
 		{"our AS, when it was asked", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true, code: 2, subcode: 2}, as: 65000, dialErr: "read-failed"}, "AS mismatch: 169.254.255.1 knows this server by another AS number than 65000"},
 		{"notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 3}}, "169.254.255.1 ended the session with the notification code 6(cease)"},
 		{"too many prefixes", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 1}, dialErr: "notification-received"}, "set network.bgp.maxPrefixes"},
-		{"own notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 4}}, "this server ended the session with 169.254.255.1 with the notification code 4(hold timer expired)"},
+		{"silence", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 4}}, "169.254.255.1 has stopped answering (hold timer expired): it is off, or packets are lost"},
+		{"own notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 5}}, "this server ended the session with 169.254.255.1 with the notification code 5(fsm) subcode 0(undefined)"},
 		{"closed", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "read-failed"}, "ended: read-failed"},
 		{"just started", p, facts{sourceHere: true, routeSrc: p.Source}, "not up yet"},
 	} {

@@ -41,6 +41,7 @@ type Machine struct {
 	Revisions    Revisions
 	Upkeep       Upkeep
 	TPM          TPM
+	Doctor       Doctor
 
 	// Settle finds out which hardware this is and which instance, from the state
 	// on disk; Connect opens what needs to know.
@@ -169,6 +170,7 @@ func New(m Machine) *Agent {
 	addUpkeep(a)
 	addRestore(a)
 	addDoor(a)
+	a.server.lookout = &lookout{session: s, status: status, doctor: m.Doctor, announcer: announcer, upkeep: a.server.upkeepServer}
 	return a
 }
 

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -25,11 +26,15 @@ type statusBoard struct {
 	status  member.Status
 	logged  map[string]time.Time // problems in this phase, as steady has them
 	changed chan struct{}        // closed and replaced at each change
+	marks   []member.Mark        // since the agent started
+	marked  chan struct{}        // there is a new one
+	alarm   string               // what is wrong with the cluster; systemd shows it in place of the rest
 }
 
 func newStatusBoard(log *slog.Logger, notify func(string), now func() time.Time) *statusBoard {
 	b := &statusBoard{log: log, notify: notify, now: now, entered: func() {}, changed: make(chan struct{}), logged: map[string]time.Time{}}
 	b.status.Phase, b.status.Since = member.Identity, now()
+	b.marks, b.marked = []member.Mark{{At: now(), Doing: b.status.Doing()}}, make(chan struct{}, 1)
 	return b
 }
 
@@ -55,9 +60,30 @@ func (b *statusBoard) look() (phase member.Phase, waiting string, changed <-chan
 func (b *statusBoard) change(f func(*member.Status)) {
 	b.mu.Lock()
 	f(&b.status)
+	if doing := b.status.Doing(); doing != b.marks[len(b.marks)-1].Doing {
+		b.marks = fewer(append(b.marks, member.Mark{At: b.now(), Doing: doing}))
+		wake(b.marked)
+	}
 	close(b.changed)
 	b.changed = make(chan struct{})
 	b.mu.Unlock()
+}
+
+// tell gives systemd a line, unless the cluster has a problem.
+func (b *statusBoard) tell(line string) {
+	b.mu.Lock()
+	line = cmp.Or(b.alarm, line)
+	b.mu.Unlock()
+	b.notify(line)
+}
+
+// raise says what is wrong with the cluster; "" is nothing.
+func (b *statusBoard) raise(alarm string) {
+	b.mu.Lock()
+	b.alarm = alarm
+	line := cmp.Or(b.status.Waiting, string(b.status.Phase))
+	b.mu.Unlock()
+	b.tell(line)
 }
 
 // enter begins a phase; what it waited for in the last one is over.
@@ -90,7 +116,7 @@ func (b *statusBoard) begin(p member.Phase) bool {
 	if was != p {
 		// test/bench reads this line.
 		b.log.Info("phase", "phase", p, "before", was, "took", took.Round(time.Millisecond))
-		b.notify(string(p))
+		b.tell(string(p))
 	}
 	return was != p
 }
@@ -104,13 +130,13 @@ func (b *statusBoard) wait(sentence string) {
 	}
 	b.change(func(s *member.Status) { s.Waiting = sentence })
 	if sentence == "" {
-		b.notify(string(was.Phase))
+		b.tell(string(was.Phase))
 		return
 	}
 	if !sameButTimes(was.Waiting, sentence) {
 		b.log.Info("waiting", "for", sentence)
 	}
-	b.notify(sentence)
+	b.tell(sentence)
 }
 
 // over ends a wait, unless the server waits for something else by now.

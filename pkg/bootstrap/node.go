@@ -89,8 +89,10 @@ func (n *nodeWatch) notReady(ctx context.Context, problem error) string {
 	if problem != nil {
 		return waitsForAPI
 	}
-	return "Kubernetes to call this node Ready; kubectl describe node " + n.self.Node.Name + " says why it does not"
+	return waitsForNode + n.self.Node.Name + " says why it does not"
 }
+
+const waitsForNode = "Kubernetes to call this node Ready; kubectl describe node "
 
 const waitsForAPI = `the Kubernetes API to answer; see docs/runbook.md, "kubectl gets no answer"`
 

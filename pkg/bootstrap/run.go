@@ -24,6 +24,7 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return serveLocal(ctx, a.server) })
 	work.Go(func() error { return a.Outward.Run(ctx) })
+	work.Go(func() error { return a.server.lookout.watch(ctx) })
 	work.Go(func() error {
 		err := a.boot(ctx, work)
 		var stop permanentError
@@ -83,6 +84,7 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background(a.scaleDown.watch)
 	background(a.server.roster.keep)
 	background(a.server.lives.follow)
+	background(a.server.lookout.keepMarks)
 	if !a.joining() {
 		background(a.fitness.watch)
 	}

@@ -32,6 +32,7 @@ type Server struct {
 	*lives
 	*doorServer
 	*keyKeeper
+	*lookout
 }
 
 // roleServer makes other servers members: their certificate of the agent CA, and their row

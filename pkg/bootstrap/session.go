@@ -95,6 +95,8 @@ type answer struct {
 	err    error
 	asked  time.Time
 	took   time.Duration
+	unseen bool // it is a member that gossip does not see
+	more   agent.LookReply
 }
 
 // askEach bounds one server's answer to status.

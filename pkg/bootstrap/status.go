@@ -9,11 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
+	"syscall"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/diagnosis"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -122,46 +121,18 @@ func (s *statusServer) Alive() error {
 // Servers is the status of every server that this one knows of, by name: those
 // that answer, those in sight that do not, and those only the directory knows.
 func (s *statusServer) Servers(ctx context.Context) []member.Status {
-	all, _ := s.list(ctx)
+	all, _ := s.list(ctx, s.Status(ctx), s.askAll)
 	return all
 }
 
-// Diagnose is Servers, and what is wrong. Without etcd no server is ready, whatever Kubernetes
-// told it last.
-func (s *statusServer) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Cause) {
-	all, listed := s.list(ctx)
-	if !s.Settled() && s.board.read().Restore == "" {
-		return all, nil // each wait has its own sentence
-	}
-	causes := diagnosis.Of(all, listed || s.board.read().Role == member.NoRole)
-	down := slices.ContainsFunc(causes, func(c diagnosis.Cause) bool {
-		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !s.reachesAPI(ctx)
-	})
-	for i, one := range all {
-		if one.Phase == member.Ready && !one.Time.IsZero() && (down || one.Restore != "") {
-			all[i].Phase, all[i].Since = member.Waiting, time.Time{}
-		}
-	}
-	return all, causes
-}
-
-// reachesAPI tells control planes that are off from those whose agents are.
-func (s *statusServer) reachesAPI(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, askEach)
-	defer cancel()
-	_, err := s.kubernetes.NodeState(ctx, s.board.read().Name)
-	return err == nil
-}
-
 // list goes by the members on this disk where the directory has not listed them.
-func (s *statusServer) list(ctx context.Context) (out []member.Status, listed bool) {
-	own := s.Status(ctx)
+func (s *statusServer) list(ctx context.Context, own member.Status, ask func(context.Context) []answer) (out []member.Status, listed bool) {
 	if out = []member.Status{own}; !s.connected.Load() {
 		return out, false
 	}
-	seen := map[string]bool{own.Inst: true}
+	seen, stopped := map[string]bool{own.Inst: true}, map[string]bool{}
 	asked := make(chan []answer, 1)
-	go func() { asked <- s.askAll(ctx) }()
+	go func() { asked <- ask(ctx) }()
 	rows := s.knownRows(ctx)
 	if listed = len(rows) > 0; !listed {
 		for _, m := range s.fabric.Restore.Members() {
@@ -171,7 +142,8 @@ func (s *statusServer) list(ctx context.Context) (out []member.Status, listed bo
 		}
 	}
 	for _, one := range <-asked {
-		if seen[one.peer.Inst] {
+		stopped[one.peer.Inst] = errors.Is(one.err, syscall.ECONNREFUSED)
+		if seen[one.peer.Inst] || one.err != nil && one.unseen {
 			continue
 		}
 		seen[one.peer.Inst] = true
@@ -184,6 +156,9 @@ func (s *statusServer) list(ctx context.Context) (out []member.Status, listed bo
 		if !seen[row.Inst] {
 			out = append(out, s.outOfSight(row, own.Address))
 		}
+	}
+	for i := range out {
+		out[i].AgentStopped = stopped[out[i].Inst]
 	}
 	lagging(out)
 	slices.SortFunc(out, func(x, y member.Status) int {

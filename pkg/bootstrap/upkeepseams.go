@@ -104,6 +104,8 @@ type ClusterUpkeep interface {
 	// CordonForUpkeep cordons a node, or takes that back; one that a person cordoned stays so.
 	CordonForUpkeep(ctx context.Context, node string, cordon bool) error
 	Report(ctx context.Context, node string, task member.Task, text string, failed bool) error
+	// ReportProblem annotates a node and writes an event; without a text the problem is over.
+	ReportProblem(ctx context.Context, node, text string) error
 	// DeprecatedAPIs asks the API server of a control plane, since each counts its own
 	// requests, from its start on.
 	DeprecatedAPIs(ctx context.Context, server netip.Addr) ([]plan.DeprecatedAPI, error)

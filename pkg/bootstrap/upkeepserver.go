@@ -39,14 +39,21 @@ func (s *upkeepServer) Upkeep(ctx context.Context, from agent.Caller, r agent.Up
 		err = s.kubernetes.CordonForUpkeep(ctx, row.Name, false)
 	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot}, r.Task):
 		const longest = 250 // bytes, so that a thousand servers fit into one ConfigMap
-		text := cluster.Visible(r.Text)
-		err = s.kubernetes.Report(ctx, row.Name, r.Task, strings.ToValidUTF8(text[:min(len(text), longest)], ""), r.Failed)
+		err = s.kubernetes.Report(ctx, row.Name, r.Task, shortened(r.Text, longest), r.Failed)
+	case r.Step == agent.UpkeepProblem:
+		err = s.kubernetes.ReportProblem(ctx, row.Name, shortened(r.Text, 1000))
 	case r.Step == agent.UpkeepEdits && row.Role == member.ControlPlane:
 		reply.Edits, err = s.upgrades.Edits(ctx)
 	default:
 		err = fmt.Errorf("%s may not ask for the step %q of upkeep: %w", row.Name, r.Step, agent.ErrRefused)
 	}
 	return reply, err
+}
+
+// shortened is another server's text, fit to be shown.
+func shortened(text string, longest int) string {
+	text = cluster.Visible(text)
+	return strings.ToValidUTF8(text[:min(len(text), longest)], "")
 }
 
 // ask has a step done for this server.

@@ -75,6 +75,7 @@ type testServer struct {
 	invitation  cluster.Secret // in it
 	tpm         string         // its endorsement key
 	keys        fakeKeys
+	doctor      fakeDoctor
 	ownCAs      int    // times that it made or read CAs to lead with
 	origin      string // what is said of this instance's beginning
 	traces      string // of a cluster on its disk

@@ -71,7 +71,7 @@ var rules = table([]group{
 	{NewServers, "it is in user-data only: on existing servers, put it into /etc/muster/cluster.yaml and restart muster.service", `apiToken`},
 	{Apply, "the agent reads it at its next start", `spec.discovery[] spec.discovery[].static spec.discovery[].subnet spec.discovery[].dns spec.discovery[].multicast
 		spec.discovery[].packetAPI.url spec.discovery[].packetAPI.project spec.discovery[].packetAPI.tag spec.discovery[].packetAPI.metro spec.discovery[].eip
-		spec.static[] spec.static[].match.hostname spec.static[].match.mac spec.static[].match.address spec.static[].match.all spec.report.userState spec.report.webhook spec.unsafe.stateFilesystem`},
+		spec.static[] spec.static[].match.hostname spec.static[].match.mac spec.static[].match.address spec.static[].match.all spec.ports.metrics spec.report.userState spec.report.webhook spec.unsafe.stateFilesystem`},
 	{Apply, "the agent corrects addresses and routes at its next start", `spec.static[].addresses[].gateway
 		spec.static[].bgpNeighbors[] spec.static[].bgpNeighbors[].customerAS spec.static[].bgpNeighbors[].customerIP spec.static[].bgpNeighbors[].peerAS
 		spec.static[].bgpNeighbors[].peerIPs spec.static[].bgpNeighbors[].multihop spec.static[].bgpNeighbors[].md5`},

@@ -391,6 +391,8 @@ type Ports struct {
 	Enrolment uint16 `yaml:"enrolment,omitempty"`
 	// Directory is for the replicated database of members, tcp, mutual TLS.
 	Directory uint16 `yaml:"directory,omitempty"`
+	// Metrics is for Prometheus, plain HTTP at /metrics. Without it there are none.
+	Metrics uint16 `yaml:"metrics,omitempty" example:"9764"`
 }
 
 // Unsafe relaxes checks on test servers.

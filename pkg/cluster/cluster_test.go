@@ -39,7 +39,7 @@ func TestDefaults(t *testing.T) {
 		MetadataSource: MetadataSource{URL: "http://169.254.169.254", Deadline: 5 * time.Minute, RequireBGP: &yes},
 		Identity:       Identity{Source: "auto"}, Time: TimePolicy{Require: "auto"},
 		Network: Network{ElasticIPs: s.Network.ElasticIPs, BGP: BGP{ControlPlane: SpeakerBuiltin, Services: ServicesNone}, Firewall: Firewall{Mode: FirewallAuto}},
-		Ports:   Ports{9760, 9761, 9762, 9763},
+		Ports:   Ports{Gossip: 9760, Agents: 9761, Enrolment: 9762, Directory: 9763},
 	}
 	if diff := cmp.Diff(want, s, equal); diff != "" {
 		t.Errorf("defaults (-want +got):\n%s", diff)

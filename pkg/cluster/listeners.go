@@ -57,7 +57,7 @@ func byPort(list []Listener) []Listener {
 // port. It is the one list: the firewall guards by it, and people read it.
 func (p Ports) Listeners() []Listener {
 	one := func(port uint16) PortRange { return PortRange{port, port} }
-	return byPort([]Listener{
+	all := []Listener{
 		{one(p.Gossip), "tcp", AtPrivate, "muster", "gossip: who is there", false, true},
 		{one(p.Gossip), "udp", AtPrivate, "muster", "gossip: who is there", false, true},
 		{one(p.Agents), "tcp", AtPrivate, "muster", "agents among themselves, mutual TLS", false, true},
@@ -74,5 +74,9 @@ func (p Ports) Listeners() []Listener {
 		{one(10257), "tcp", AtLoopback, "kube-controller-manager", "health and metrics", true, false},
 		{one(10259), "tcp", AtLoopback, "kube-scheduler", "health and metrics", true, false},
 		{NodePorts, "tcp", AtEvery, "kube-proxy", "NodePorts, as Services ask for them (udp too)", false, true},
-	})
+	}
+	if p.Metrics != 0 {
+		all = append(all, Listener{one(p.Metrics), "tcp", AtPrivate, "muster", "metrics for Prometheus", false, true})
+	}
+	return byPort(all)
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -150,4 +151,28 @@ func hideValues(v any) any {
 		return v
 	}
 	return Hidden
+}
+
+// Secrets are the texts of a cluster that Shown hides.
+func Secrets(c Cluster) (secrets []string) {
+	shown := texts(reflect.ValueOf(Shown(c)))
+	return slices.DeleteFunc(texts(reflect.ValueOf(c)), func(text string) bool { return text == "" || slices.Contains(shown, text) })
+}
+
+func texts(v reflect.Value) (all []string) {
+	switch v.Kind() {
+	case reflect.String:
+		return []string{v.String()}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			all = append(all, texts(v.Field(i))...)
+		}
+	case reflect.Slice, reflect.Map:
+		for _, e := range v.Seq2() {
+			all = append(all, texts(e)...)
+		}
+	case reflect.Interface, reflect.Pointer:
+		return texts(v.Elem())
+	}
+	return all
 }

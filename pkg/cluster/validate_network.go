@@ -326,7 +326,7 @@ func (v *validator) ports() {
 	for _, e := range []struct {
 		key  string
 		port uint16
-	}{{"gossip", p.Gossip}, {"agents", p.Agents}, {"enrolment", p.Enrolment}, {"directory", p.Directory}} {
+	}{{"gossip", p.Gossip}, {"agents", p.Agents}, {"enrolment", p.Enrolment}, {"directory", p.Directory}, {"metrics", p.Metrics}} {
 		for _, t := range takenPorts {
 			if (t.from == flannelPort || t.from == calicoPort) && t.from != v.Spec.Network.TunnelPort() {
 				continue // the first release took it

@@ -1,4 +1,5 @@
-// Package diagnosis names what is wrong with a formed cluster, from what its servers say.
+// Package diagnosis names what is wrong with a formed cluster, from what its servers say: causes
+// in the order of what to do first, without what only follows from them.
 //
 // Floor 1, for muster's own programs.
 package diagnosis
@@ -14,15 +15,18 @@ import (
 
 // Cause is one thing that is wrong.
 type Cause struct {
-	Kind Kind   `json:"kind"`
-	Text string `json:"text"` // what, who and since when, what still works, and what to do
+	Kind    Kind     `json:"kind"`
+	Text    string   `json:"text"` // what, who and since when, what still works, and what to do
+	Servers []string `json:"servers,omitempty"`
 }
 
-// Kind is what programs go by.
+// Kind is what programs go by: one of these, or the name of a check that fails.
 type Kind string
 
-// Kinds, in the order of what to do first.
+// Kinds.
 const (
+	DoubleAddress  Kind = "double-address"
+	Alone          Kind = "alone"
 	DiskFull       Kind = "disk-full"
 	Clock          Kind = "clock"
 	Restore        Kind = "restore"
@@ -30,165 +34,105 @@ const (
 	NoMajority     Kind = "etcd-no-majority"
 	EtcdFull       Kind = "etcd-full"
 	Degraded       Kind = "etcd-degraded"
+	Leaderless     Kind = "etcd-no-leader"
+	Silent         Kind = "silent"
+	AgentStopped   Kind = "agent-stopped"
 	Directory      Kind = "directory"
+	Routers        Kind = "routers"
+	Firewall       Kind = "firewall"
+	Stuck          Kind = "stuck"
 )
 
+// diagnosis is one on its way.
+type diagnosis struct {
+	causes    []Cause
+	explained map[string]bool // servers that have a cause from which all else on them may follow
+	down      bool            // so has the whole of Kubernetes
+}
+
 // Of names the causes. Servers that did not answer have no time; listed says that the directory did.
-func Of(servers []member.Status, listed bool) (causes []Cause) {
-	add := func(k Kind, text string) {
-		if text != "" {
-			causes = append(causes, Cause{k, text})
-		}
+func Of(servers []member.Status, listed bool) []Cause {
+	d := &diagnosis{explained: map[string]bool{}}
+	servers = where(servers, func(s member.Status) bool {
+		return s.Name != "" && (s.HW != member.UnknownHW || s.Role != member.Worker)
+	})
+	planes := where(servers, func(s member.Status) bool { return s.Role == member.ControlPlane })
+	others := where(servers, func(s member.Status) bool { return s.Role != member.ControlPlane })
+	if d.checks(servers, "link"); len(d.causes) > 0 && len(where(servers, answers)) == 1 || d.alone(servers) {
+		return d.causes // this server knows nothing of the others
 	}
-	for _, s := range servers {
-		if s.Health != nil && s.Health.FullDisk != "" {
-			add(DiskFull, fmt.Sprintf("%s: the disk is full at %s. Free space there; until then the server cannot store anything, and its pods may be evicted.", s.Name, s.Health.FullDisk))
-		}
-	}
-	add(Clock, clocks(servers))
+	d.doubles(servers)
+	d.machines(planes)
+	d.add(Clock, nil, clocks(servers))
 	restoring := false
-	for _, s := range servers {
-		if s.Restore != "" {
-			restoring = restoring || s.Role != member.Worker
-			add(Restore, s.Name+": "+s.Restore)
+	for _, s := range where(servers, func(s member.Status) bool { return s.Restore != "" }) {
+		restoring = restoring || s.Role != member.Worker
+		d.add(Restore, []member.Status{s}, s.Name+": "+s.Restore)
+	}
+	silent := where(planes, func(s member.Status) bool { return !answers(s) })
+	if d.down = restoring; !restoring && len(planes) > 0 { // else the rest follows from it
+		d.controlPlane(planes, silent)
+		d.silent(servers)
+	}
+	d.machines(others)
+	if !d.down {
+		d.checks(planes, "api-server")
+	}
+	d.checks(servers, "speaker")
+	d.routers(servers)
+	if before := len(d.causes); !restoring && len(silent) < len(planes) {
+		if d.checks(planes, "directory"); !listed && len(d.causes) == before {
+			d.add(Directory, nil, directory(planes, silent))
 		}
 	}
-	planes := slices.DeleteFunc(slices.Clone(servers), func(s member.Status) bool { return s.Role != member.ControlPlane })
-	silent := slices.DeleteFunc(slices.Clone(planes), func(s member.Status) bool { return !s.Time.IsZero() })
-	switch {
-	case restoring || len(planes) == 0: // the rest follows from it
-	case len(silent) == len(planes):
-		add(NoControlPlane, fmt.Sprintf("All control planes are off, or cut off, or their agents are stopped: %s. %s First power them on. If they are gone for good, run bootstrap restore on a new server.", absent(silent), stillWorks))
-	default:
-		add(NoMajority, majority(planes))
-		if slices.ContainsFunc(planes, func(s member.Status) bool { return etcdOf(s).Full }) {
-			add(EtcdFull, `etcd has no space, so Kubernetes accepts no changes. `+stillWorks+` See docs/runbook.md, "etcd is full".`)
-		}
-		add(Degraded, degraded(planes))
-		if !listed {
-			add(Directory, directory(planes, silent))
-		}
+	d.checks(servers, "forwarding", "connection-table")
+	if !d.down {
+		d.checks(servers, "pod-network", "controller-manager", "scheduler")
 	}
-	return causes
+	if len(d.causes) == 0 {
+		d.checks(servers, "endpoint")
+	}
+	d.rest(servers)
+	return d.causes
 }
 
-const stillWorks = "Pods on the servers that are on keep running, and so do their Services."
-
-func etcdOf(s member.Status) member.EtcdStatus {
-	if s.Health == nil || s.Health.Etcd == nil {
-		return member.EtcdStatus{}
-	}
-	return *s.Health.Etcd
+// Explains says that one of the causes is about a server.
+func Explains(causes []Cause, server string) bool {
+	return slices.ContainsFunc(causes, func(c Cause) bool { return slices.Contains(c.Servers, server) })
 }
 
-// majority says that too few members of etcd run, by its own list where one of them answers.
-func majority(planes []member.Status) string {
-	var newest member.EtcdStatus
-	known := false
-	for _, s := range planes {
-		e := etcdOf(s)
-		if e.Leader {
-			return ""
-		}
-		if known = known || s.Health != nil && s.Health.Etcd != nil; e.Index > newest.Index {
-			newest = e
-		}
+// leavesRest are kinds that are about one part of a server, so its other faults are named, too.
+var leavesRest = []Kind{Routers, Directory, Firewall, "speaker", "controller-manager", "scheduler", "dns", "metadata"}
+
+func (d *diagnosis) add(k Kind, about []member.Status, text string) {
+	if text == "" {
+		return
 	}
-	voters := planes
-	if len(newest.Voters) > 0 {
-		voters = nil
-		for _, v := range newest.Voters {
-			voters = append(voters, member.Status{Member: member.Member{Name: v.Name}})
-			if i := slices.IndexFunc(planes, func(s member.Status) bool { return s.Address == v.Address }); i >= 0 {
-				voters[len(voters)-1] = planes[i]
-			}
-		}
+	c := Cause{Kind: k, Text: text}
+	for _, s := range about {
+		c.Servers = append(c.Servers, s.Name)
+		d.explained[s.Name] = d.explained[s.Name] || !slices.Contains(leavesRest, k)
 	}
-	missing := slices.DeleteFunc(slices.Clone(voters), func(s member.Status) bool { return !s.Time.IsZero() && !etcdOf(s).Down })
-	on, need := len(voters)-len(missing), len(voters)/2+1
-	if !known || on >= need {
-		return ""
-	}
-	first := fmt.Sprintf("First power %d of them on", need-on)
-	if slices.ContainsFunc(missing, func(s member.Status) bool { return etcdOf(s).Down }) {
-		first = fmt.Sprintf("First get %d of them to run (crictl ps -a and journalctl -u kubelet say why an etcd does not)", need-on)
-	}
-	return fmt.Sprintf("etcd has %d of %d members and needs %d, so kubectl gets no answer: %s. %s %s. If they are gone for good, run bootstrap restore on a control plane.", on, len(voters), need, absent(missing), stillWorks, first)
+	d.causes = append(d.causes, c)
 }
 
-// degraded names the control planes that an etcd with a leader does without. A silent one that
-// it lists may only have lost its agent.
-func degraded(planes []member.Status) string {
-	var newest member.EtcdStatus // one from before a restore may have a leader too
-	for _, s := range planes {
-		if e := etcdOf(s); e.Leader && len(e.Voters) > 0 && e.Revision >= newest.Revision {
-			newest = e
-		}
-	}
-	var missing []string
-	for _, s := range planes {
-		votes := slices.ContainsFunc(newest.Voters, func(v member.EtcdVoter) bool { return v.Address == s.Address })
-		switch {
-		case s.Time.IsZero() && !votes:
-			missing = append(missing, fmt.Sprintf("%s: if it is off, power it on, or run bootstrap replace %s.", absence(s), s.Name))
-		case s.Etcd != "":
-			missing = append(missing, s.Name+" is joining it anew; if that takes over two minutes, its own line says why.")
-		case !votes && s.Phase == member.Ready:
-			missing = append(missing, s.Name+` runs, but is no member: see docs/restore.md, "Afterwards".`)
-		case votes && etcdOf(s).Down && s.Upkeep.State != member.UpkeepRunning:
-			missing = append(missing, "On "+s.Name+" it does not run: unless that server is booting, see crictl ps -a and journalctl -u kubelet there.")
-		}
-	}
-	if !newest.Leader || len(missing) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("etcd works, but on at most %d of %d control planes. %s", len(planes)-len(missing), len(planes), strings.Join(missing, " "))
+func where(servers []member.Status, is func(member.Status) bool) []member.Status {
+	return slices.DeleteFunc(slices.Clone(servers), func(s member.Status) bool { return !is(s) })
 }
 
-// directory is for one that did not list the members.
-func directory(planes, silent []member.Status) string {
-	const meanwhile = "No server can join, and upkeep waits."
-	if on := len(planes) - len(silent); on <= len(planes)/2 {
-		return fmt.Sprintf("The directory has %d of %d members. %s It comes back with them, or with a restore.", on, len(planes), meanwhile)
-	}
-	if len(silent) > 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Health != nil && s.Health.Directory }) {
-		return "" // a silent one was asked
-	}
-	return `The directory does not answer. ` + meanwhile + ` Kubernetes does not need it. If this lasts, see docs/runbook.md, "The directory does not answer".`
-}
+func answers(s member.Status) bool { return !s.Time.IsZero() }
 
-func absent(servers []member.Status) string {
+// names fits into a line, however many they are.
+func names(servers []member.Status) string {
+	const most = 5
 	var all []string
-	for _, s := range servers {
-		all = append(all, absence(s))
+	for _, s := range servers[:min(len(servers), most)] {
+		all = append(all, s.Name)
 	}
-	slices.Sort(all)
+	if len(servers) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(all, ", "), len(servers)-most)
+	}
 	return strings.Join(all, ", ")
 }
 
-func absence(s member.Status) string {
-	switch {
-	case !s.Time.IsZero():
-		return "the etcd of " + s.Name + " does not run"
-	case s.SilentSince.IsZero():
-		return s.Name + " does not answer"
-	}
-	return s.Name + " has been silent since at least " + s.SilentSince.UTC().Format("Jan 2 15:04:05 UTC")
-}
-
-// clocks names the servers that are more than a minute from the median. All answered within seconds.
-func clocks(servers []member.Status) string {
-	asked := slices.DeleteFunc(slices.Clone(servers), func(s member.Status) bool { return s.Time.IsZero() })
-	slices.SortFunc(asked, func(a, b member.Status) int { return a.Time.Compare(b.Time) })
-	var wrong []string
-	for _, s := range asked {
-		median := asked[len(asked)/2]
-		if off := s.Time.Sub(median.Time); off.Abs() > time.Minute {
-			wrong = append(wrong, fmt.Sprintf("%s is %s %s %s", s.Name, off.Abs().Round(time.Minute), map[bool]string{true: "ahead of", false: "behind"}[off > 0], median.Name))
-		}
-	}
-	if len(wrong) == 0 {
-		return ""
-	}
-	return "A clock is wrong: " + strings.Join(wrong, ", ") + ". Certificates and tokens may be refused. See timedatectl there, and give it a time server."
-}
+func moment(t time.Time) string { return t.UTC().Format("Jan 2 15:04:05 UTC") }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -26,6 +27,19 @@ func TestOf(t *testing.T) {
 		}
 	}
 	down := func(s servers) { voters(s[:3]); *s[1].Health.Etcd = member.EtcdStatus{Down: true} }
+	fails := func(s servers, checks ...string) {
+		for i := range s {
+			s[i].Health = cmp.Or(s[i].Health, &member.Health{})
+			for _, c := range checks {
+				s[i].Health.Failed = append(s[i].Health.Failed, member.Check{Name: c, Text: c + " fails", Remedy: "Mend it.", Since: now.Add(-time.Minute)})
+			}
+		}
+	}
+	sessions := func(s servers, one, two string) {
+		for i := range s {
+			s[i].Network.Peers = []member.PeerStatus{{Address: netip.MustParseAddr("169.254.255.1"), State: one}, {Address: netip.MustParseAddr("169.254.255.2"), State: two}}
+		}
+	}
 	for _, row := range []struct {
 		name         string
 		change       func(servers)
@@ -33,10 +47,10 @@ func TestOf(t *testing.T) {
 		kinds, first string
 	}{
 		{"healthy", func(servers) {}, true, "[]", ""},
-		{"one is off, and was asked for the members", func(s servers) { off(s[:1]) }, false, "[]", ""},
-		{"an election", func(s servers) { off(s[:1]); s[1].Health.Etcd.Leader, s[2].Health.Etcd.Leader = false, false }, true, "[]", ""},
+		{"one is off, and was asked for the members", func(s servers) { off(s[:1]) }, false, "[silent]", "cp1 has been silent since at least Jan 3 02:10:00 UTC: it is off"},
+		{"an election", func(s servers) { off(s[:1]); s[1].Health.Etcd.Leader, s[2].Health.Etcd.Leader = false, false }, true, "[silent]", "cp1"},
 		{"earlier agents", func(s servers) { s[0].Health, s[1].Health, s[2].Health = nil, nil, nil }, true, "[]", ""},
-		{"two agents are stopped", func(s servers) { voters(s[:3]); off(s[1:3]) }, true, "[]", ""},
+		{"two agents are stopped", func(s servers) { voters(s[:3]); off(s[1:3]); s[1].AgentStopped, s[2].AgentStopped = true, true }, true, "[agent-stopped]", "cp2, cp3: the server is on"},
 		{"two are off", alone, false, "[etcd-no-majority directory]", "etcd has 1 of 3 members and needs 2, so kubectl gets no answer: cp2 has been silent since at least Jan 3 02:10:00 UTC, cp3"},
 		{"one is off, one etcd is down", func(s servers) {
 			off(s[2:3])
@@ -53,13 +67,31 @@ func TestOf(t *testing.T) {
 		{"the directory alone", func(servers) {}, false, "[directory]", "Kubernetes does not need it"},
 		{"etcd is full", func(s servers) { s[1].Health.Etcd.Full = true }, true, "[etcd-full]", "no space"},
 		{"a disk is full", func(s servers) { alone(s); s[0].Health.FullDisk = "/var/lib/etcd" }, true, "[disk-full etcd-no-majority]", "cp1: the disk is full at /var/lib/etcd"},
+		{"containerd, and what follows", func(s servers) { down(s); fails(s[1:2], "containerd", "kubelet", "api-server", "scheduler") }, true, "[containerd]", "cp2: containerd fails, since at least Jan 3 02:09:00 UTC. Mend it."},
+		{"the same on all", func(s servers) { fails(s, "certificates", "api-server") }, true, "[certificates certificates]", "cp1, cp2, cp3: "},
+		{"etcd before a worker", func(s servers) { alone(s); fails(s[:1], "api-server"); fails(s[3:], "kubelet", "endpoint") }, true, "[etcd-no-majority kubelet]", ""},
+		{"during its upgrade", func(s servers) { fails(s[:1], "api-server"); s[0].Upkeep.State = member.UpkeepRunning }, true, "[]", ""},
+		{"one etcd hears no other", func(s servers) { fails(s[2:3], "api-server"); s[2].Health.Etcd.Leader = false }, true, "[etcd-no-leader]", "port 2380"},
+		{"no carrier", func(s servers) { off(s[:3]); fails(s[3:], "link", "endpoint") }, false, "[link]", "w1: "},
+		{"nobody else", func(s servers) { off(s[1:]); s[0].Health.Etcd.Leader = false }, false, "[alone]", "cp1 reaches none of the 3"},
+		{"one address twice", func(s servers) {
+			voters(s)
+			off(s[3:])
+			s[0].Health.Addresses = []netip.Addr{s[0].Address, s[3].Address}
+		}, true, "[double-address]", "cp1 also has 10.0.0.4, which is that of w1"},
+		{"both routers", func(s servers) { sessions(s, "active", "active"); fails(s[3:], "endpoint") }, true, "[routers]", "No router has"},
+		{"one router", func(s servers) { sessions(s, "established", "active") }, true, "[routers]", "The router 169.254.255.2 has no"},
+		{"one server's sessions", func(s servers) { sessions(s, "established", "established"); sessions(s[3:], "active", "active") }, true, "[routers]", "w1: a BGP session is down"},
+		{"the directory's processes", func(s servers) { fails(s[1:3], "directory") }, false, "[directory]", "cp2, cp3: "},
+		{"only the endpoint", func(s servers) { fails(s[3:], "endpoint", "dns") }, true, "[endpoint]", ""},
+		{"stopped for good", func(s servers) { s[3].Phase, s[3].Problem = member.Stopped, "why" }, true, "[stuck]", ": why"},
 		{"a clock", func(s servers) { s[3].Time = now.Add(-time.Hour) }, true, "[clock]", "w1 is 1h0m0s behind cp"},
 	} {
 		var all servers
 		for _, name := range []string{"cp1", "cp2", "cp3"} {
-			all = append(all, member.Status{Member: member.Member{Name: name, Role: member.ControlPlane}, Time: now, Health: &member.Health{Directory: true, Etcd: &member.EtcdStatus{Leader: true}}})
+			all = append(all, member.Status{Member: member.Member{Name: name, Role: member.ControlPlane}, Time: now, Since: now, Health: &member.Health{Directory: true, Etcd: &member.EtcdStatus{Leader: true}}})
 		}
-		all = append(all, member.Status{Member: member.Member{Name: "w1", Role: member.Worker}, Time: now})
+		all = append(all, member.Status{Member: member.Member{Name: "w1", Role: member.Worker}, Time: now, Since: now})
 		row.change(all)
 		causes, kinds := Of(all, row.listed), []Kind{}
 		for _, c := range causes {

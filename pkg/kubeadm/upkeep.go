@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -51,11 +52,7 @@ func (k *Kubeadm) Report(ctx context.Context, node string, task member.Task, tex
 	if err != nil {
 		return err
 	}
-	now, kind := time.Now().UTC().Format(time.RFC3339), "Normal"
-	if failed {
-		kind = "Warning"
-	}
-	line := map[string]string{string(task) + "." + node: now + " " + text}
+	line := map[string]string{string(task) + "." + node: time.Now().UTC().Format(time.RFC3339) + " " + text}
 	err = api.send(ctx, http.MethodPatch, mirrorPath.Object(upkeepMap), map[string]any{"data": line})
 	if kubeapi.HasCode(err, http.StatusNotFound) {
 		_, err = api.WriteConfigMap(ctx, upkeepMap, line, "")
@@ -63,8 +60,42 @@ func (k *Kubeadm) Report(ctx context.Context, node string, task member.Task, tex
 	if err != nil {
 		return err
 	}
-	return api.send(ctx, http.MethodPost, kubeapi.At("/api/v1/namespaces/default/events"), map[string]any{
-		"apiVersion": "v1", "kind": "Event", "type": kind, "reason": "Upkeep", "message": text,
+	return api.event(ctx, node, "Upkeep", text, failed)
+}
+
+// problemAnnotation has what is wrong with a node's server, while it is.
+const problemAnnotation = "muster.dev/problem"
+
+// ReportProblem shows what is wrong with a server on its node; without a text, that it is over.
+func (k *Kubeadm) ReportProblem(ctx context.Context, node, text string) error {
+	api, err := k.admin()
+	if err != nil {
+		return err
+	}
+	var was struct {
+		Metadata struct{ Annotations map[string]string }
+	}
+	at := kubeapi.At("/api/v1/nodes").Object(node)
+	if err := api.Call(ctx, http.MethodGet, at, nil, &was); err != nil || was.Metadata.Annotations[problemAnnotation] == text {
+		return err
+	}
+	value, reason := &text, "ServerProblem"
+	if text == "" {
+		value, reason = nil, "ServerRecovered"
+	}
+	if err := api.send(ctx, http.MethodPatch, at, map[string]any{"metadata": map[string]any{"annotations": map[string]*string{problemAnnotation: value}}}); err != nil {
+		return err
+	}
+	return api.event(ctx, node, reason, cmp.Or(text, "All checks pass again"), text != "")
+}
+
+func (a *API) event(ctx context.Context, node, reason, text string, warns bool) error {
+	now, kind := time.Now().UTC().Format(time.RFC3339), "Normal"
+	if warns {
+		kind = "Warning"
+	}
+	return a.send(ctx, http.MethodPost, kubeapi.At("/api/v1/namespaces/default/events"), map[string]any{
+		"apiVersion": "v1", "kind": "Event", "type": kind, "reason": reason, "message": text,
 		"metadata": map[string]string{"generateName": "muster-"}, "source": map[string]string{"component": "muster"},
 		// With its name for its UID, as the kubelet writes them and kubectl describe looks for them.
 		"involvedObject": map[string]string{"kind": "Node", "name": node, "uid": node},

@@ -23,13 +23,14 @@ const (
 	Directory = "/var/lib/muster/directory"              // e<epoch>-g<generation>/
 	Revoked   = "/var/lib/muster/directory/revoked.json" // instances whose certificates are refused
 	Device    = "/var/lib/muster/device.json"
-	Spec      = "/var/lib/muster/spec.json"    // revision of the cluster's spec that this server runs by
-	Artifacts = "/var/lib/muster/artifacts"    // by sha256, and installed.json
-	Upgrade   = "/var/lib/muster/upgrade.json" // the last exchange of agents
-	Versions  = "/var/lib/muster/kubernetes"   // VERSION/kubeadm, kubectl and kubelet, as ordered
-	Turn      = "/var/lib/muster/turn.json"    // this server's turn for an upgrade or a reboot
-	Snapshots = "/var/lib/muster/snapshots"    // of etcd, encrypted
-	Members   = "/var/lib/muster/members.json" // as the directory last listed them
+	Spec      = "/var/lib/muster/spec.json"     // revision of the cluster's spec that this server runs by
+	Artifacts = "/var/lib/muster/artifacts"     // by sha256, and installed.json
+	Upgrade   = "/var/lib/muster/upgrade.json"  // the last exchange of agents
+	Versions  = "/var/lib/muster/kubernetes"    // VERSION/kubeadm, kubectl and kubelet, as ordered
+	Turn      = "/var/lib/muster/turn.json"     // this server's turn for an upgrade or a reboot
+	Snapshots = "/var/lib/muster/snapshots"     // of etcd, encrypted
+	Marks     = "/var/lib/muster/timeline.json" // what this server did when
+	Members   = "/var/lib/muster/members.json"  // as the directory last listed them
 	// RestoreVote is this server's vote on restores of etcd, and RestoreWork holds the snapshot
 	// for one in plain, by its sha256.
 	RestoreVote = "/var/lib/muster/restore.json"
@@ -45,6 +46,7 @@ const (
 	Socket         = "/run/muster/agent.sock"         // status and the operator's acts
 	Drive          = "/run/muster/drive"              // documents of a labelled disk
 	TPM            = "/run/muster/tpm"                // what the agent asks of the TPM, and its reply
+	Notice         = "/run/muster/notice"             // one line for the console and the message of the day
 	Boot           = "/run/muster/boot"               // random name of this boot
 	InitConfig     = "/run/muster/kubeadm-init.yaml"  // 0600
 	JoinConfig     = "/run/muster/kubeadm-join.yaml"  // 0600
@@ -95,6 +97,7 @@ const (
 	UnitUpgrade        = "muster-upgrade.service"
 	UnitDrive          = "muster-drive.service"
 	UnitTPM            = "muster-tpm.service"
+	UnitNotice         = "muster-notice.service"
 	UnitReboot         = "muster-reboot.service"
 	UnitTestRestore    = "muster-test-restore.service"
 	UnitRestore        = "muster-restore.service"

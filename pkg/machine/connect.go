@@ -142,6 +142,17 @@ func (c calls) Status(ctx context.Context, p agent.Peer) (member.Status, error) 
 	return c.enrolment.Status(ctx, p)
 }
 
+// Look falls back to the status, for an earlier agent, and where either side has not enrolled.
+func (c calls) Look(ctx context.Context, p agent.Peer, r agent.LookRequest) (reply agent.LookReply, err error) {
+	if c.trust.Enrolled() {
+		if reply, err = c.Client.Look(ctx, p, r); err == nil || r.Support || ctx.Err() != nil {
+			return reply, err
+		}
+	}
+	reply.Status, err = c.Status(ctx, p)
+	return reply, err
+}
+
 // Restore falls back too, unless the server cannot be reached at all.
 func (c calls) Restore(ctx context.Context, p agent.Peer, message []byte) ([]byte, error) {
 	if c.trust.Enrolled() {

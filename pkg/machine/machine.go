@@ -68,6 +68,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Certificates: certificates,
 		Upkeep:       newUpkeep(k.Kubeadm, certificates, host.Host, have, saved, boot),
 		Encryption:   k,
+		Doctor:       &ownDoctor{revised: revised, units: units},
 		TPM:          &tpmUnit{Challenger: tpm.NewChallenger(), units: units},
 		Addons:       addOns{list: c.Spec.Addons, spec: revised.all, revision: revised.running.Revision, kubernetes: k},
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},

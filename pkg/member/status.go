@@ -50,6 +50,8 @@ type Status struct {
 	// SilentSince is for a server that does not answer, by the clock of the one that asked, and
 	// not before that one's agent started.
 	SilentSince time.Time `json:"silentSince,omitzero"`
+	// AgentStopped says of such a server that it is on: its kernel refuses the connection.
+	AgentStopped bool `json:"agentStopped,omitempty"`
 }
 
 // CertificateStatus says when the first of a server's certificates ends.

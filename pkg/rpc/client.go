@@ -253,6 +253,11 @@ func (c *Client) Keys(ctx context.Context, p agent.Peer, request agent.KeysReque
 	return call[agent.KeysReply](ctx, c, p, http.MethodPost, "/v1/keys", request)
 }
 
+// Look has a server check itself.
+func (c *Client) Look(ctx context.Context, p agent.Peer, request agent.LookRequest) (agent.LookReply, error) {
+	return call[agent.LookReply](ctx, c, p, http.MethodPost, "/v1/look", request)
+}
+
 // Upkeep asks a control plane for a step of the caller's upkeep.
 func (c *Client) Upkeep(ctx context.Context, p agent.Peer, request agent.UpkeepRequest) (agent.UpkeepReply, error) {
 	return call[agent.UpkeepReply](ctx, c, p, http.MethodPost, "/v1/upkeep", request)

@@ -195,6 +195,10 @@ func (s *server) Keys(_ context.Context, from agent.Caller, r agent.KeysRequest)
 	return agent.KeysReply{Soon: true}, s.note(from, r)
 }
 
+func (s *server) Look(_ context.Context, from agent.Caller, r agent.LookRequest) (agent.LookReply, error) {
+	return agent.LookReply{Unreached: r.Reach}, s.note(from, r)
+}
+
 func (s *server) Upkeep(_ context.Context, from agent.Caller, r agent.UpkeepRequest) (agent.UpkeepReply, error) {
 	return agent.UpkeepReply{Pods: []string{"a/b"}}, s.note(from, r)
 }

@@ -77,6 +77,7 @@ func AgentHandler(s Serving, who Identify) http.Handler {
 	handle(mux, who, "POST /v1/leave", s.Leave)
 	handle(mux, who, "POST /v1/upkeep", s.Upkeep)
 	handle(mux, who, "POST /v1/snapshots", s.Snapshots)
+	handle(mux, who, "POST /v1/look", s.Look)
 	handle(mux, who, "POST /v1/spec", s.Spec)
 	handle(mux, who, "POST /v1/keys", s.Keys)
 	handle(mux, who, "POST /v1/encryption", s.Encryption)

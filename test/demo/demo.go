@@ -119,6 +119,9 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 	}
 	fmt.Printf("The top of rack sends %s to %v.\n\n%s\n%s\n", rig.ElasticIP, hops, nodes, services)
 	fmt.Printf("# nsenter --net=%s curl -s %s\n%s\n", r.RouterNamespace(), web, page)
+	if err := keepPictures(ctx, r, o); err != nil {
+		return err
+	}
 	fmt.Printf(`Look around:
   %s get pods -A
   make shell NAME=cp1       a root shell on a server: bootstrap status, journalctl -u muster
@@ -129,6 +132,21 @@ Break it, and bring it back:
 Stop:
   make demo-down
 `, kubectl, r.ToR().Netns(), rig.ElasticIP, r.Servers()[0].Console())
+	return nil
+}
+
+// keepPictures shows the timeline, and writes it and the report beside the servers.
+func keepPictures(ctx context.Context, r *rig.Rig, o options) error {
+	for _, p := range [][2]string{{"", "timeline formation"}, {"timeline.svg", "timeline formation --svg"}, {"report.html", "report"}} {
+		out, err := r.Servers()[0].Exec(ctx, strings.Fields("bootstrap "+p[1])...)
+		if path := filepath.Join(o.dir, p[0]); err == nil && p[0] != "" {
+			out, err = "written to "+path+"\n", os.WriteFile(path, []byte(out), 0o644)
+		}
+		if err != nil {
+			return err
+		}
+		fmt.Printf("# bootstrap %s\n%s\n", p[1], out)
+	}
 	return nil
 }
 

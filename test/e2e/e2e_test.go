@@ -25,7 +25,7 @@ import (
 // TestThreeControlPlanesTwoWorkers is the main job, and what must hold after it. The
 // servers have public addresses, so that the firewall is on, and the door is closed.
 func TestThreeControlPlanesTwoWorkers(t *testing.T) {
-	c := form(t, shape{controlPlanes: 3, workers: 2, discovery: 5, public: true, closed: true, services: true, kubernetes: []string{"encryptSecrets: true", markWorkers}})
+	c := form(t, shape{controlPlanes: 3, workers: 2, discovery: 5, public: true, closed: true, metrics: metricsAt, services: true, kubernetes: []string{"encryptSecrets: true", markWorkers}})
 	if !t.Run("two of five come late", func(t *testing.T) { testLate(t, c) }) {
 		return
 	}
@@ -43,6 +43,7 @@ func TestThreeControlPlanesTwoWorkers(t *testing.T) {
 	t.Run("status from a worker", func(t *testing.T) { testStatus(t, c) })
 	t.Run("firewall", func(t *testing.T) { testFirewall(t, c) })
 	t.Run("Services answer from the workers", func(t *testing.T) { testServices(t, c, c.servers[3:]...) })
+	t.Run("doctor, timeline, report, support and metrics", func(t *testing.T) { testLooks(t, c) })
 	t.Run("an agent's restart moves no route", func(t *testing.T) { testAgentRestart(t, c) })
 	t.Run("deleted nodes come back", func(t *testing.T) { testDeletedNodes(t, c) })
 	t.Run("net reset and back", func(t *testing.T) { testNetReset(t, c) })

@@ -49,7 +49,8 @@ type shape struct {
 	platform  string
 	platforms []string
 	// closed has the cluster file close the door.
-	closed bool
+	closed  bool
+	metrics uint16 // their port
 	// replaceAfter is spec.servers.replace.after.
 	replaceAfter string
 	// podNetwork is as in rig.Cluster.
@@ -80,7 +81,7 @@ func (s shape) String() string {
 func form(t *testing.T, s shape) *formation {
 	t.Helper()
 	image := testImage(t)
-	spec := rig.Cluster{Servers: s.controlPlanes + s.workers, ControlPlanes: s.controlPlanes, Public: s.public, Stack: s.stack, Ways: s.ways, Platform: s.platform, Platforms: s.platforms, PodNetwork: s.podNetwork, Kubernetes: s.kubernetes, Addons: s.addons, ReplaceAfter: s.replaceAfter, Electors: s.electors, Services: s.services, Workloads: s.workloads, Closed: s.closed}
+	spec := rig.Cluster{Servers: s.controlPlanes + s.workers, ControlPlanes: s.controlPlanes, Public: s.public, Stack: s.stack, Ways: s.ways, Platform: s.platform, Platforms: s.platforms, PodNetwork: s.podNetwork, Kubernetes: s.kubernetes, Addons: s.addons, ReplaceAfter: s.replaceAfter, Electors: s.electors, Services: s.services, Workloads: s.workloads, Closed: s.closed, Metrics: s.metrics}
 	for i := range s.discovery {
 		spec.Discovery = append(spec.Discovery, rig.ServerAddr(i+1))
 	}

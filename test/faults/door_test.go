@@ -227,13 +227,16 @@ func TestRotateAgentCA(t *testing.T) {
 	r.powerCut()
 	r.on()
 	r.together(ca)
-	r.operate("cp3", "bootstrap", "rotate", "agent-ca", "--yes")
+	r.must(machine.Poll(r.ctx, "the directory of cp3 takes the order", func() bool {
+		_, err := r.by["cp3"].Exec(r.ctx, "bootstrap", "rotate", "agent-ca", "--yes")
+		return err == nil
+	}))
 	r.keys(2, r.plan.Names...)
 	r.together(ca)
 }
 
-// A cluster of the release gets today's agent and is closed by an apply, while one worker is off
-// and keeps the release's. It comes back; a new server of the release waits for approval.
+// A cluster of the release gets today's agent and is closed by an apply, while one worker is off.
+// It comes back; a new server of the release waits for approval.
 func TestCloseReleased(t *testing.T) {
 	variation(t)
 	cache, err := images.DefaultCache(os.Getenv("MUSTER_CACHE"))
@@ -255,14 +258,14 @@ func TestCloseReleased(t *testing.T) {
 	r.formed("cp1", "w1", "w2")
 	ca := r.sealedCA("cp1")
 	r.by["w3"].SetUserData(r.renderedBy(filepath.Join(programs, "userdata"), "--join", "--ca", ca))
-	r.powerCut("w2")
 	today := r.pinProgram("cp1", os.Getenv("MUSTER_AGENT"))
-	for _, name := range []string{"cp1", "w1"} {
+	for _, name := range []string{"cp1", "w1", "w2"} {
 		r.until(name, "it runs today's agent", func(s member.Status) bool { return s.Agent.SHA256 == today && s.Agent.State == "" })
 	}
 	if out := r.operate("cp1", "bootstrap", "status"); !strings.Contains(out, "door: open") {
 		t.Error("status does not say that the door is open")
 	}
+	r.powerCut("w2")
 	r.plan.Enrol = closedDoor()
 	r.apply("cp1")
 	r.keys(0, "cp1", "w1")

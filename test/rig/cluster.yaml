@@ -41,6 +41,9 @@ spec:
 {{- if .Electors}}
     electors: [{{range $i, $a := .Electors}}{{if $i}}, {{end}}"{{$a}}"{{end}}]
 {{- end}}
+{{- if .C.Metrics}}
+  ports: {metrics: {{.C.Metrics}}}
+{{- end}}
   # Containers have no DMI UUID.
   identity: {source: mac}
   # They share one clock, which nothing synchronises.

@@ -57,6 +57,7 @@ type Cluster struct {
 
 	// ReplaceAfter is spec.servers.replace.after; empty: the default.
 	ReplaceAfter string
+	Metrics      uint16 // their port; 0: none
 	// Closed closes the door; Render then signs invitations when its flags ask for one.
 	Closed bool
 	// PodNetwork is as in the cluster file; the servers then have no CNI configuration of

@@ -42,10 +42,11 @@ type database struct {
 // etcdMember is a member as etcd's JSON gateway prints it. One that never started
 // has no name.
 type etcdMember struct {
-	ID        string   `json:"ID"`
-	Name      string   `json:"name,omitempty"`
-	PeerURLs  []string `json:"peerURLs"`
-	IsLearner bool     `json:"isLearner,omitempty"`
+	ID         string   `json:"ID"`
+	Name       string   `json:"name,omitempty"`
+	PeerURLs   []string `json:"peerURLs"`
+	ClientURLs []string `json:"clientURLs,omitempty"` // in answers, once it has started
+	IsLearner  bool     `json:"isLearner,omitempty"`
 }
 
 // address is the private address of the member's server.

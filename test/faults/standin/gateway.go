@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"slices"
 )
@@ -28,7 +29,12 @@ func (e *etcd) gateway() http.Handler {
 				if m.ID != "" {
 					reply.Member = &m
 				}
-				reply.Members = db.Members
+				for _, m := range db.Members {
+					if m.Name != "" {
+						m.ClientURLs = []string{"https://" + net.JoinHostPort(m.address(), clientPort)}
+					}
+					reply.Members = append(reply.Members, m)
+				}
 				return err
 			})
 			if err != nil {

@@ -1,0 +1,125 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/mustermetal/muster/pkg/bootstrap"
+	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/doctor"
+	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+const doctorHelp = `bootstrap doctor checks this server and its way to the others: kernel, disks, metadata, clocks,
+routes, MTU, ports in both directions, Kubernetes and certificates. Each check says ok, warn or
+fail, and what to do. All run side by side, five seconds at most, and change nothing. It needs no
+agent, so it also works before a first boot.
+
+Usage: bootstrap doctor [--config FILE] [--all] [-o text|json]
+
+Examples:
+  bootstrap doctor                       # what is not ok
+  bootstrap doctor --all                 # every check, with what it found
+  bootstrap doctor --config cluster.yaml # before a first boot, with your cluster file
+  bootstrap doctor -o json | jq '.checks[] | select(.state == "fail")'
+
+Exit codes: 0 no check fails, 1 one does, 64 wrong command line, 77 not root, 78 wrong cluster file.
+`
+
+// checkList is what doctor -o json prints.
+type checkList struct {
+	Version int            `json:"version"`
+	Checks  []member.Check `json:"checks"`
+}
+
+var doctorCommand = cli.Command{
+	Name: "doctor", Help: doctorHelp, Root: "the checks read keys and send pings",
+	Summary: "check this server, and its way to the others",
+	Flags: func(set *flag.FlagSet) cli.Run {
+		config := set.String("config", layout.ClusterFile, "the cluster `file`")
+		all := set.Bool("all", false, "also show the checks that are ok")
+		set.String("o", "text", "the output `format`: text or json")
+		return func(ctx context.Context, s cli.Streams, _ []string) error {
+			c, err := clusterToCheck(*config)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintln(s.Err, "checking, five seconds at most")
+			list := examine(ctx, c)
+			if s.JSON {
+				err = s.WriteJSON(list)
+			} else {
+				writeChecks(s.Out, list.Checks, *all)
+			}
+			if err == nil && slices.ContainsFunc(list.Checks, func(c member.Check) bool { return c.State == member.CheckFail }) {
+				return cli.Exit(cli.Failed, errors.New(""))
+			}
+			return err
+		}
+	},
+}
+
+// clusterToCheck is the server's file, or an operator's, or none.
+func clusterToCheck(path string) (cluster.Cluster, error) {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) && path == layout.ClusterFile {
+		return cluster.Cluster{Spec: cluster.Spec{Platform: cluster.PlatformAuto}}, nil
+	}
+	c, unread := readEffective(path)
+	if unread == nil || err != nil || path == layout.ClusterFile {
+		return c, unread
+	}
+	beside, _ := besides(path) // the checks need no lock file
+	c, problems := cluster.ParseSpec(path, data, beside)
+	if err := cluster.Err(problems); err != nil {
+		return c, cli.Exit(cli.Config, err)
+	}
+	return c, nil
+}
+
+func examine(ctx context.Context, c cluster.Cluster) checkList {
+	return checkList{1, machine.Examine(ctx, c, func(ctx context.Context, ports []uint16) (doctor.Told, error) {
+		return askAnswer[[]uint16, doctor.Told](ctx, layout.Socket, "doctor", false, ports)
+	})}
+}
+
+// writeChecks ends with the worst: that stays on a console.
+func writeChecks(w io.Writer, checks []member.Check, all bool) {
+	count := map[string]int{}
+	for _, state := range []string{member.CheckOK, member.CheckWarn, member.CheckFail} {
+		for _, c := range checks {
+			if c.State != state {
+				continue
+			}
+			if count[state]++; all || state != member.CheckOK {
+				text := strings.TrimSuffix(oneLine(c.Text)+". "+c.Remedy, ". ")
+				fmt.Fprintf(w, "%-4s  %-19s  %s\n", state, c.Name, strings.Join(wrap(text, 53), "\n"+strings.Repeat(" ", 27)))
+			}
+		}
+	}
+	fmt.Fprintf(w, "%d checks: %d ok, %d warn, %d fail\n", len(checks), count[member.CheckOK], count[member.CheckWarn], count[member.CheckFail])
+}
+
+// handleLooks serves doctor, timeline, report and support.
+func handleLooks(mux *http.ServeMux, server *bootstrap.Server) {
+	handleAnswer(mux, "doctor", maxAct, func(ctx context.Context, _ bool, ports []uint16) (t doctor.Told, _ error) {
+		called := make(chan map[string][]uint16, 1)
+		go func() { called <- server.CallBack(ctx, ports) }()
+		t.Servers, _ = server.Diagnose(ctx)
+		t.Unreached = <-called
+		return t, nil
+	})
+	handleRead(mux, "histories", func(ctx context.Context) ([]member.History, error) { return server.Histories(ctx), nil })
+	handleRead(mux, "archives", server.Archives)
+}

@@ -1,0 +1,47 @@
+# Alert rules for a Prometheus that scrapes every server as the job "muster".
+groups:
+  - name: muster
+    rules:
+      - alert: MusterAgentDown
+        expr: up{job="muster"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} does not answer. Run bootstrap status on another server."}
+      - alert: MusterNoControlPlane
+        expr: max by (job, kind) (muster_problem{kind=~"no-control-plane|etcd-no-majority|etcd-full"})
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "Kubernetes accepts no changes: {{ $labels.kind }}. Run bootstrap status."}
+      - alert: MusterProblem
+        expr: max by (job, kind) (muster_problem)
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "muster sees a problem: {{ $labels.kind }}. Run bootstrap status."}
+      - alert: MusterRouterDown
+        expr: max by (job, router) (muster_bgp_session_up) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "No server has a BGP session with {{ $labels.router }}."}
+      - alert: MusterCertificateEnds
+        expr: muster_certificate_expiry_timestamp_seconds - time() < 21 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "A certificate on {{ $labels.instance }} ends within three weeks and was not renewed."}
+      - alert: MusterCAEnds
+        expr: min by (job) (muster_ca_expiry_timestamp_seconds) - time() < 180 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "A CA ends within half a year. Run bootstrap rotate ca."}
+      - alert: MusterSnapshotOld
+        expr: time() - max by (job) (muster_snapshot_timestamp_seconds) > 2 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "No server has a snapshot of etcd of the last two days."}
+      - alert: MusterKeepsRepairing
+        expr: increase(muster_repairs_total[1h]) > 20
+        labels: {severity: warning}
+        annotations: {summary: "Something on {{ $labels.instance }} keeps removing what muster sets: {{ $labels.what }}."}
+      - alert: MusterRefusesServers
+        expr: increase(muster_refusals_total[15m]) > 0
+        labels: {severity: info}
+        annotations: {summary: "A server was refused, or waits for approval. bootstrap status names it."}

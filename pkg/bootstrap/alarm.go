@@ -1,0 +1,86 @@
+package bootstrap
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/diagnosis"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// watchEvery is how often a server checks itself while nobody asks.
+const watchEvery = 15 * time.Second
+
+// watch tells the first line of the diagnosis to whoever looks at this server. It asks the others
+// only while something seems wrong from here, and in a large cluster seldom: all see the same.
+func (l *lookout) watch(ctx context.Context) error {
+	var shown, reported *string
+	var due time.Time
+	for sleep(ctx, watchEvery) == nil {
+		if !l.connected.Load() || !l.status.Settled() || !l.fabric.Trust.Enrolled() {
+			continue
+		}
+		var causes []diagnosis.Cause
+		if others := l.everybody(); l.troubled(ctx, others) {
+			if time.Now().Before(due) {
+				continue
+			}
+			due = time.Now().Add(time.Duration(len(others)) * time.Second)
+			_, causes = l.Diagnose(ctx)
+		}
+		l.causes.Store(&causes)
+		line, own := "", ""
+		for _, c := range slices.Backward(causes) {
+			if line = c.Text; slices.Contains(c.Servers, l.self.Node.Name) {
+				own = c.Text
+			}
+		}
+		if shown == nil || !sameButTimes(*shown, line) {
+			shown = &line
+			l.show(ctx, line)
+		}
+		if reported == nil || !sameButTimes(*reported, own) {
+			if _, err := l.upkeep.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepProblem, Text: own}); err == nil {
+				reported = &own
+			}
+		}
+	}
+	return nil
+}
+
+func (l *lookout) troubled(ctx context.Context, others []answer) bool {
+	failed, own := l.failed(ctx, false), l.board.read()
+	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.hands.System.FullDisk() != "" ||
+		slices.ContainsFunc(others, func(a answer) bool { return a.unseen }) ||
+		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
+}
+
+func (l *lookout) show(ctx context.Context, cause string) {
+	line := "muster: this server sees no problem; bootstrap status shows all servers."
+	if cause != "" {
+		cause = "PROBLEM: " + shortened(cause, 1000)
+		line = "muster: " + cause
+		l.log.Warn("diagnosis", "first", cause)
+	}
+	l.board.raise(cause)
+	if err := l.doctor.Notice(ctx, line); err != nil {
+		l.log.Debug("writing to the console", "error", err)
+	}
+}
+
+// Measured is what the metrics are made of: this server's status, and the causes that it saw last.
+// It asks no other server.
+func (l *lookout) Measured(ctx context.Context) (own member.Status, causes []string) {
+	failed := l.failed(ctx, false)
+	if own = l.status.Status(ctx); own.Health != nil {
+		own.Health.Failed = failed
+	}
+	if last := l.causes.Load(); last != nil {
+		for _, c := range *last {
+			causes = append(causes, string(c.Kind))
+		}
+	}
+	return own, causes
+}

@@ -1,0 +1,92 @@
+package diagnosis
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// alone is for a server that hears nobody. In a cluster of three that is likelier to be the others.
+func (d *diagnosis) alone(servers []member.Status) bool {
+	own := where(servers, answers)
+	if len(own) != 1 || len(servers) < 4 || own[0].Restore != "" || own[0].Role == member.NoRole || slices.ContainsFunc(servers, func(s member.Status) bool { return s.AgentStopped }) {
+		return false
+	}
+	if len(where(servers, func(s member.Status) bool { return s.Role == own[0].Role })) == 1 || etcdOf(own[0]).Leader {
+		return false // all of the other role are gone, which has a sentence of its own
+	}
+	d.add(Alone, own, fmt.Sprintf("%s reaches none of the %d other servers on the private network, although its link is up. Check that network: switch, VLAN, routes and packet filters. If the others are off, power them on; bootstrap restore is for control planes that are gone for good.", own[0].Name, len(servers)-1))
+	return true
+}
+
+// doubles finds a member's address on another server. That one then gets some of its packets, or all.
+func (d *diagnosis) doubles(servers []member.Status) {
+	for _, s := range servers {
+		for _, o := range servers {
+			if o.Health != nil && o.Address != s.Address && slices.Contains(o.Health.Addresses, s.Address) {
+				d.add(DoubleAddress, []member.Status{o, s}, fmt.Sprintf("Two servers have one address: %s also has %s, which is that of %s. Take it from %[1]s: ip address shows where it is.", o.Name, s.Address, s.Name))
+			}
+		}
+	}
+}
+
+// silent names the servers that give no answer, and that no cause has named yet.
+func (d *diagnosis) silent(servers []member.Status) {
+	missing := where(servers, func(s member.Status) bool {
+		successor := slices.ContainsFunc(servers, func(o member.Status) bool { return answers(o) && o.Name == s.Name }) // its line says what it waits for
+		return !answers(s) && !d.explained[s.Name] && !successor
+	})
+	if off := where(missing, func(s member.Status) bool { return !s.AgentStopped }); len(off) > 0 {
+		text := absence(off[0]) + ": it is off, or cut off from the private network."
+		if len(off) > 1 {
+			text = fmt.Sprintf("%s are silent, %s since at least %s: they are off, or cut off from the private network. Look for what they share.", names(off), off[0].Name, moment(off[0].SilentSince))
+		}
+		if !d.down {
+			text += " The cluster goes on."
+		}
+		d.add(Silent, off, text+" Check power and cable; bootstrap status on the server's console says more. For one that is gone for good, run bootstrap replace.")
+	}
+	if on := where(missing, func(s member.Status) bool { return s.AgentStopped }); len(on) > 0 {
+		d.add(AgentStopped, on, names(on)+": the server is on, but its agent does not run. Kubernetes does not need it. Run systemctl restart muster there; journalctl -u muster says why it ended.")
+	}
+}
+
+// routers blames a router when no server has a session with it, and else the servers.
+func (d *diagnosis) routers(servers []member.Status) {
+	up, down, why := map[netip.Addr]int{}, map[netip.Addr][]member.Status{}, map[netip.Addr]member.PeerStatus{}
+	for _, s := range servers {
+		for _, p := range s.Network.Peers {
+			_, stopped := failing(s, "speaker")
+			switch {
+			case p.State == "established":
+				up[p.Address]++
+			case !stopped && !busy(s) && p.State != "unknown" && !strings.HasPrefix(p.Reason, "not up yet"):
+				down[p.Address], why[p.Address] = append(down[p.Address], s), p
+			}
+		}
+	}
+	var dead []string
+	var hit []member.Status
+	var one member.PeerStatus
+	for _, router := range slices.SortedFunc(maps.Keys(down), netip.Addr.Compare) {
+		if one = why[router]; up[router] == 0 && (len(down[router]) > 1 || len(up) == 0) {
+			dead = append(dead, router.String())
+		}
+		hit = append(hit, down[router]...)
+	}
+	slices.SortFunc(hit, func(a, b member.Status) int { return strings.Compare(a.Name, b.Name) })
+	hit = slices.CompactFunc(hit, func(a, b member.Status) bool { return a.Name == b.Name })
+	switch found := fmt.Sprintf("since %s: %s.", moment(one.Since), one.Reason); {
+	case len(hit) == 0:
+	case len(up) == 0:
+		d.add(Routers, hit, fmt.Sprintf("No router has a BGP session with any server (%s), %s No Elastic IP or Service is announced; pods go on. Check the routers.", strings.Join(dead, ", "), found))
+	case len(dead) > 0:
+		d.add(Routers, hit, fmt.Sprintf("The router %s has no BGP session with any server, %s The others carry the traffic. Check that router.", strings.Join(dead, ", "), found))
+	default:
+		d.add(Routers, hit, fmt.Sprintf("%s: a BGP session is down %s Other sessions are up. bootstrap doctor there checks the way to the routers.", names(hit), found))
+	}
+}

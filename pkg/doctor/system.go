@@ -1,0 +1,180 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+func (s Server) clusterFile(context.Context) member.Check {
+	if s.Cluster.Spec.ID == "" {
+		return warn("It comes with the user-data. To check a server before that, name yours with --config.", "there is none")
+	}
+	return ok("of the cluster %s", s.Cluster.Metadata.Name)
+}
+
+func (s Server) metadata(ctx context.Context) member.Check {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	switch err := s.Metadata(ctx); {
+	case err == nil:
+		return ok("%s answers", s.Device.Platform)
+	case s.Role != member.NoRole:
+		return warn("Members go on with their stored copy, but no new server can join. bootstrap metadata shows more.", "the metadata cannot be read: %v", err)
+	default:
+		return fail("bootstrap metadata shows more.", "the metadata cannot be read: %v", err)
+	}
+}
+
+func (s Server) macs(context.Context) member.Check {
+	if err := s.Device.Describes(s.Hardware); err != nil {
+		return fail("Ask your provider, or correct spec.static.", "%v", err)
+	}
+	if len(s.Device.MACs) == 0 {
+		return notChecked("the metadata names none")
+	}
+	return ok("the metadata has this server's")
+}
+
+func (s Server) nodeName(context.Context) member.Check {
+	if s.Device.Hostname == "" || s.Cluster.Spec.ID == "" {
+		return notChecked("there is no metadata or no cluster file")
+	}
+	if s.Node.Name != "" {
+		return ok("%s at %s, outside the ranges of pods and Services", s.Node.Name, s.Node.Private)
+	}
+	_, err := plan.NodeFor(s.Cluster, s.Device, s.Node.Private)
+	return fail("Change the server's metadata, or the cluster file.", "%v", err)
+}
+
+func (s Server) hardwareID(context.Context) member.Check {
+	if s.Cluster.Spec.ID == "" {
+		return notChecked("there is no cluster file")
+	}
+	hw, err := device.HW(s.Cluster.Spec.Identity.Source, s.Hardware, s.Device.ID)
+	if err != nil {
+		return fail("Choose another spec.identity.source.", "%v", err)
+	}
+	return ok("%s", hw)
+}
+
+func (s Server) doubles(ctx context.Context) member.Check {
+	return s.told(ctx, func(own member.Status, t Told) member.Check {
+		for _, o := range t.Servers {
+			has := o.Address == own.Address || o.Health != nil && slices.Contains(o.Health.Addresses, own.Address)
+			if o.Inst != own.Inst && !o.Time.IsZero() && (o.Name == own.Name || o.HW == own.HW || has) {
+				return fail("Power one of the two off, and give it its own.", "%s at %s has the same name, hardware ID or address", o.Name, o.Address)
+			}
+		}
+		return ok("no other server has this name, hardware ID or address")
+	})
+}
+
+func (s Server) clock(context.Context) member.Check {
+	if is, err := s.Synchronised(); err != nil || !is {
+		return warn("Give it a time server: see timedatectl.", "nothing keeps it right")
+	}
+	return ok("synchronised")
+}
+
+func (s Server) clocks(ctx context.Context) member.Check {
+	return s.told(ctx, func(own member.Status, t Told) member.Check {
+		for _, o := range t.Servers { // all answered within seconds
+			if off := o.Time.Sub(own.Time).Abs(); !o.Time.IsZero() && off > 10*time.Second {
+				return fail("See timedatectl on both, and give them a time server.", "that of %s differs by %s", o.Name, off.Round(time.Second))
+			}
+		}
+		return ok("those of the others are within 10 s")
+	})
+}
+
+func (s Server) freeMemory(context.Context) member.Check {
+	var kib int
+	_, rest, _ := strings.Cut(s.read("/proc/meminfo"), "MemAvailable:")
+	if _, err := fmt.Sscan(rest, &kib); err == nil && kib < 100<<10 { // where the kubelet begins to evict
+		return fail("The kernel will end processes, and the kubelet evicts pods. ps aux --sort=-rss shows who has it.", "less than 100 MiB of memory are free")
+	}
+	return ok("%d MiB", kib>>10)
+}
+
+// swapOn is for a kubelet that is down because of it.
+func (s Server) swapOn(ctx context.Context) member.Check {
+	allowed, said := s.Cluster.Spec.Kubernetes.Kubelet["failSwapOn"].(bool)
+	if strings.Contains(s.read("/proc/swaps"), "\n") && (allowed || !said) && s.kubelet(ctx).State == member.CheckFail {
+		return fail("Run swapoff -a, and remove it from /etc/fstab.", "swap is on, so the kubelet does not start")
+	}
+	return ok("no swap keeps the kubelet down")
+}
+
+// disks are where a node writes.
+var disks = []string{layout.State, layout.EtcdData, layout.KubeletData, "/var/lib/containerd"}
+
+// writable goes by the file system's own options: in the agent's sandbox most mounts are read-only.
+func (s Server) writable(context.Context) member.Check {
+	mounts := s.read("/proc/self/mountinfo")
+	for _, path := range disks {
+		var st unix.Stat_t
+		if unix.Stat(s.path(path), &st) != nil {
+			continue
+		}
+		device := fmt.Sprintf("%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev))
+		for line := range strings.Lines(mounts) {
+			f := strings.Fields(line)
+			if len(f) > 3 && f[2] == device && slices.ContainsFunc(strings.Split(f[len(f)-1], ","), func(o string) bool { return o == "ro" || o == "emergency_ro" || o == "shutdown" }) {
+				return fail("The server cannot store anything. dmesg says why; after errors of the disk, reboot to have it checked, or replace it.", "the file system of %s is read-only", path)
+			}
+		}
+	}
+	return ok("no file system of the node is read-only")
+}
+
+func (s Server) inodes(context.Context) member.Check {
+	for _, path := range disks {
+		var st unix.Statfs_t
+		if unix.Statfs(s.path(path), &st) == nil && st.Ffree < st.Files/20 { // where the kubelet begins to evict
+			return fail("Remove files there: du --inodes -x shows where they are.", "%s has %d left", path, st.Ffree)
+		}
+	}
+	return ok("more than 5 %% are free")
+}
+
+// fsync writes as etcd's log does, for a second at most, to a file without a name.
+func (s Server) fsync(context.Context) member.Check {
+	dir := s.path(layout.EtcdData)
+	for _, err := os.Stat(dir); err != nil && dir != "/"; _, err = os.Stat(dir) {
+		dir = filepath.Dir(dir)
+	}
+	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
+	if err != nil {
+		return warn("See the checks writable and space-etcd.", "it cannot be measured: %v", err)
+	}
+	defer f.Close()
+	var took []time.Duration
+	for end := time.Now().Add(time.Second); len(took) < 200 && time.Now().Before(end); {
+		began := time.Now()
+		if _, err = f.Write(make([]byte, 2300)); err == nil {
+			err = unix.Fdatasync(int(f.Fd()))
+		}
+		if err != nil {
+			return fail("See dmesg and df.", "%v", err)
+		}
+		took = append(took, time.Since(began))
+	}
+	slices.Sort(took)
+	p99 := took[len(took)*99/100].Round(10 * time.Microsecond)
+	if p99 > 10*time.Millisecond && s.Role != member.Worker {
+		return warn("On a control plane, put it on an SSD of its own.", "%s at the 99th percentile in %s; etcd wants less than 10ms", p99, dir)
+	}
+	return ok("%s at the 99th percentile of %d writes", p99, len(took))
+}

@@ -1,0 +1,95 @@
+package doctor
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Watch runs the agent's checks, and remembers since when they fail. The zero value is ready.
+type Watch struct {
+	mu    sync.Mutex
+	state map[string]*watchState
+}
+
+type watchState struct {
+	last    member.Check
+	ended   time.Time
+	running chan struct{} // closed when it has ended; nil: it does not run
+	passed  bool          // once
+}
+
+// Ask says how a watch is asked.
+type Ask struct {
+	// Person wants it fresh, and does not wait for slow checks: those tell what they found last.
+	Person bool
+	// Starting says that the server has just booted or joined: what has never passed is on its way.
+	Starting bool
+}
+
+// Failed returns the checks that fail. What is outside this server counts only once it has passed:
+// a cluster may well do without DNS.
+func (w *Watch) Failed(ctx context.Context, s Server, ask Ask) (failed []member.Check) {
+	ages, wait := map[watched]time.Duration{often: time.Second, outside: 5 * time.Minute}, limit
+	if ask.Person {
+		ages[outside], wait = 5*time.Second, 100*time.Millisecond
+	}
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for _, ended := range w.start(context.WithoutCancel(ctx), s, ages) {
+		select {
+		case <-ended:
+		case <-waiting.Done():
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, c := range checks {
+		if one := w.state[c.name]; one != nil && !one.last.Since.IsZero() && (one.passed || c.watched == often && !ask.Starting) {
+			failed = append(failed, one.last)
+		}
+	}
+	return failed
+}
+
+// start begins the checks that are due, and returns the ends of those that it began.
+func (w *Watch) start(ctx context.Context, s Server, ages map[watched]time.Duration) (ends []chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.state == nil {
+		w.state = map[string]*watchState{}
+	}
+	for _, c := range checks {
+		if c.watched == never || c.watched == outside && s.Role == member.NoRole {
+			continue
+		}
+		if w.state[c.name] == nil {
+			w.state[c.name] = &watchState{}
+		}
+		if one := w.state[c.name]; one.running == nil && time.Since(one.ended) >= ages[c.watched] {
+			one.running = make(chan struct{})
+			ends = append(ends, one.running)
+			go w.run(ctx, c, s, one)
+		}
+	}
+	return ends
+}
+
+func (w *Watch) run(ctx context.Context, c check, s Server, one *watchState) {
+	began := time.Now()
+	found := c.within(ctx, s)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if found.State == member.CheckFail || found.State == member.CheckWarn && c.watched == outside {
+		if found.Since = one.last.Since; found.Since.IsZero() {
+			found.Since = began
+		}
+	} else if !strings.HasPrefix(found.Text, notCheckedText) {
+		one.passed = true
+	}
+	close(one.running)
+	one.last, one.ended, one.running = found, time.Now(), nil
+}

@@ -1,0 +1,66 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Look is what preparation demands of kernel and hardware, as checks. It changes nothing.
+func (h *Host) Look() (all []member.Check) {
+	g, failed := h.systemFacts(), map[string]error{"swap": h.checkSwap()}
+	preflight(h.Cluster.Spec.Kubernetes, g, func(check string, err error) { failed[check] = errors.Join(failed[check], err) })
+	add := func(name, state string, wrong error, fine string) {
+		c := member.Check{Name: name, State: member.CheckOK, Text: fine}
+		if wrong != nil {
+			c.State, c.Text = state, wrong.Error()
+		}
+		all = append(all, c)
+	}
+	for _, c := range [][2]string{
+		{"kernel", g.release}, {"cgroup", map[bool]string{true: "version 1, which the cluster file allows", false: "version 2"}[g.cgroupV1]},
+		{"cgroup-controllers", "none is missing"}, {"programs", "kubeadm finds cp, losetup and mount"},
+		{"processors", fmt.Sprint(g.cpus)}, {"memory", fmt.Sprint(g.memory, " MiB")}, {"swap", "off, or allowed"},
+	} {
+		add(c[0], member.CheckFail, failed[c[0]], c[1])
+	}
+	unless := func(fine bool, format string, args ...any) error {
+		if fine {
+			return nil
+		}
+		return fmt.Errorf(format, args...)
+	}
+	const loads = "the module %s is not loaded: run modprobe %[1]s; the agent does that when it starts"
+	add("module-overlay", member.CheckWarn, unless(h.hasOverlay(), loads, "overlay"), "loaded")
+	add("module-br-netfilter", member.CheckWarn, unless(h.hasBridgeFilter(), loads, "br_netfilter"), "loaded")
+	var differ []string
+	for _, s := range sysctls(slices.ContainsFunc(h.Cluster.Spec.Kubernetes.PodSubnets, isIPv6)) {
+		if !h.isSet(s) {
+			differ = append(differ, s.key+"="+s.value)
+		}
+	}
+	add("kernel-settings", member.CheckWarn, unless(differ == nil, "not set: %s; run sysctl -w with them; the agent does that when it starts", strings.Join(differ, " ")), "as the agent sets them")
+	for _, r := range diskSpace {
+		name := "space-" + r.path[strings.LastIndex(r.path, "/")+1:]
+		free, err := h.Free(h.existingParent(r.path))
+		state := map[bool]string{true: member.CheckFail, false: member.CheckWarn}[free < r.needed]
+		add(name, state, errors.Join(err, unless(free >= r.advised, "%s has %d MiB free; it needs %d, and %d are advised: free space, or use a larger disk", r.path, free>>20, r.needed>>20, r.advised>>20)), fmt.Sprint(free>>20, " MiB free"))
+	}
+	reason := RebootReason(h.Root, time.Now())
+	add("reboot", member.CheckWarn, unless(reason == "", "the operating system asks for one: %s", reason), "none is needed")
+	return all
+}
+
+// MissingImages are those of Kubernetes that containerd would have to pull.
+func (h *Host) MissingImages(ctx context.Context) ([]string, error) {
+	want, err := h.images(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return h.missing(ctx, want)
+}

@@ -1,0 +1,190 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/test/rig"
+	"github.com/mustermetal/muster/test/rig/machine"
+)
+
+// fault is one way to break a cluster. names is what the first line of status must match.
+type fault struct {
+	what, askedOn, names string
+	make                 func() (mend func())
+}
+
+// breaking makes faults.
+type breaking struct{ *formation }
+
+// on runs a script on some servers, and another to mend it.
+func (c breaking) on(names, script, mend string) func() func() {
+	run := func(script string) {
+		for name := range strings.FieldsSeq(names) {
+			c.sh(c.named(name), script)
+		}
+	}
+	return func() func() { run(script); return func() { run(mend) } }
+}
+
+func (c breaking) stops(names, unit string) func() func() {
+	return c.on(names, "systemctl stop "+unit, "systemctl start "+unit)
+}
+
+func (c breaking) freezes(names, pids string) func() func() {
+	return c.on(names, "kill -STOP $("+pids+")", "kill -CONT $("+pids+") || true")
+}
+
+func (c breaking) hides(names, file string) func() func() {
+	return c.on(names, "mkdir /root/aside; mv "+file+" /root/aside", "mv /root/aside/* $(dirname '"+file+"'); rmdir /root/aside")
+}
+
+func (c breaking) atRouters(script string) {
+	_, err := c.rig.ToR().Exec(c.ctx, "sh", "-ec", script)
+	c.must(err)
+}
+
+// drops has the routers drop packets.
+func (c breaking) drops(rules ...string) func() func() {
+	return func() func() {
+		script := "add table ip fault; add chain ip fault f { type filter hook prerouting priority 0; }"
+		for _, rule := range rules {
+			script += "; add rule ip fault f " + rule + " drop"
+		}
+		c.atRouters("nft '" + script + "'")
+		return func() { c.atRouters("nft delete table ip fault") }
+	}
+}
+
+func (c breaking) loses(names ...string) func() func() {
+	return func() func() {
+		for _, name := range names {
+			c.must(c.named(name).PowerLoss(c.ctx))
+		}
+		return func() {
+			for _, name := range names {
+				c.must(c.named(name).Boot(c.ctx))
+			}
+		}
+	}
+}
+
+func (c breaking) unplugs(s *rig.Server) func() func() {
+	return func() func() { c.must(s.Unplug(c.ctx)); return func() { c.must(s.Plug(c.ctx)) } }
+}
+
+const manifests = "/etc/kubernetes/manifests/"
+
+func (c breaking) ofNetwork() []fault {
+	w1, w2, cp3 := c.named("w1"), c.named("w2"), c.named("cp3").Addr
+	password := func(from, to string) {
+		c.atRouters(fmt.Sprintf(`cd %s/tor; sed -i 's/password "%s"/password "%s"/' bird.conf; birdc -s bird.ctl configure`, c.rig.Dir(), from, to))
+	}
+	const link = " dev $(ip -o route show default | cut -d' ' -f5 | head -n 1)"
+	return []fault{
+		{"both routers are off", "cp1", "No router has a BGP session", c.drops("tcp dport 179")},
+		{"one router is off", "cp1", "The router 169.254.255.2 has no", c.drops("ip daddr 169.254.255.2")},
+		{"the routers do not hear one server", "cp1", "w1: a BGP session is down", c.drops(fmt.Sprint("ip saddr ", w1.Addr, " tcp dport 179"))},
+		{"a wrong MD5 password", "cp1", "BGP session.*MD5", func() func() { password("rig-tor", "other"); return func() { password("other", "rig-tor") } }},
+		{"the routers drop the Elastic IP", "cp1", "the endpoint .* does not answer", c.drops(fmt.Sprint("ip daddr ", rig.ElasticIP))},
+		{"the private network is down, the public one is up", "w1", "w1 reaches none .* private network", c.drops(fmt.Sprint("ip saddr ", w1.Addr), fmt.Sprint("ip daddr ", w1.Addr))},
+		{"a cable is out", "w2", "w2: the link .* has no carrier", c.unplugs(w2)},
+		{"two servers have one address", "cp1", "w1 also has .* that of w2", c.on("w1", fmt.Sprint("ip address add ", w2.Addr, "/32", link), fmt.Sprint("ip address del ", w2.Addr, "/32", link))},
+		{"the metadata service is gone", "cp1", "the metadata cannot be read", c.drops(fmt.Sprint("ip daddr ", rig.MetadataAddr))},
+		{"DNS is dead", "cp1", "w1: no DNS server answers", c.freezes("w1", "systemctl show -P MainPID dns")},
+		{"forwarding is switched off", "cp1", "w1: forwarding", c.on("w1", "echo 0 > /proc/sys/net/ipv4/ip_forward", "echo 1 > /proc/sys/net/ipv4/ip_forward")},
+		{"the BGP speaker is stopped", "cp1", "cp2: the BGP speaker does not run", c.stops("cp2", "muster-announce")},
+		{"the pod network's configuration is gone", "cp1", "w2: there is no pod network", c.hides("w2", "/etc/cni/net.d/*")},
+		{"a packet filter drops etcd's port", "cp1", "cp3: etcd runs, but has no leader.*2380", c.drops(fmt.Sprint("ip saddr ", cp3, " tcp dport 2380"), fmt.Sprint("ip daddr ", cp3, " tcp dport 2380"))},
+	}
+}
+
+func (c breaking) ofServers() []fault {
+	const pki, fill = "/etc/kubernetes/pki/", "fallocate -l $(($(df --output=avail /var/lib/etcd | tail -1) - 20000))K /var/lib/etcd/filler"
+	const short = `printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.36.3\nencryptionAlgorithm: ECDSA-P256\ncertificateValidityPeriod: 1s\n' > /root/short.yaml`
+	alarm := func(action string) {
+		cp2 := c.named("cp2")
+		askEtcd(c.t, c.formation, cp2, &struct{}{}, "maintenance/alarm", `{"action": "`+action+`", "alarm": "NOSPACE", "memberID": "`+c.etcdHeader(cp2)["member_id"]+`"}`)
+	}
+	return []fault{
+		{"a worker's kubelet is stopped", "cp1", "w1: the kubelet does not run", c.stops("w1", "kubelet")},
+		{"a control plane's kubelet hangs", "cp1", "cp2: the kubelet hangs", c.freezes("cp2", "pgrep -x kubelet")},
+		{"containerd is dead", "cp1", "w2: containerd does not run", c.stops("w2", "containerd")},
+		{"containerd hangs", "cp1", "cp3: containerd hangs", c.freezes("cp3", "pgrep -x containerd")},
+		{"an agent is stopped", "cp1", "w2: the server is on, but its agent does not run", c.stops("w2", "muster")},
+		{"no majority of the directory", "cp1", "cp2, cp3: the directory hangs", c.freezes("cp2 cp3", "systemctl show -P MainPID muster-directory")},
+		{"an API server hangs", "cp1", "cp2: the API server hangs", c.freezes("cp2", "pgrep -x kube-apiserver")},
+		{"a scheduler's manifest is gone", "cp1", "cp3: kube-scheduler does not run.*is missing", c.hides("cp3", manifests+"kube-scheduler.yaml")},
+		{"etcd has no space", "cp1", "etcd has no space", func() func() { alarm("ACTIVATE"); return func() { alarm("DEACTIVATE") } }},
+		{"a certificate has ended", "cp1", "cp2: the certificate .*apiserver.crt ended", c.on("cp2",
+			"cp "+pki+"apiserver.* /root; "+short+"; kubeadm certs renew apiserver --config /root/short.yaml", "mv /root/apiserver.* "+pki)},
+		{"an API server does not start", "cp1", "cp3: the API server (does not run|is not ready)", c.on("cp3",
+			"cp "+manifests+"kube-apiserver.yaml /root; sed 's/--allow-privileged/--mistyped/' /root/kube-apiserver.yaml > "+manifests+"kube-apiserver.yaml", "mv /root/kube-apiserver.yaml "+manifests)},
+		{"a worker has no power", "cp1", "w1 has been silent", c.loses("w1")},
+		{"one power supply fails, of two servers", "cp1", "cp3, w2 are silent", c.loses("cp3", "w2")},
+		{"no majority of etcd", "cp1", "etcd has 1 of 3 members", c.hides("cp2 cp3", manifests+"etcd.yaml")},
+		{"a control plane's disk is full", "cp1", "cp2: the disk is full", c.on("cp2", fill, "rm /var/lib/etcd/filler")},
+		{"/var is read-only", "cp1", "w2: the file system of .* is read-only", func() func() {
+			script := fmt.Sprintf(`at=$(findmnt -no TARGET -T %s); mount -o remount,errors=remount-ro $at; echo test > /sys/fs/ext4/$(basename $(findmnt -no SOURCE $at))/trigger_fs_error`, c.named("w2").HostPath("/var/lib/muster"))
+			_, err := machine.Output(c.ctx, "sh", "-ec", script)
+			c.must(err)
+			return nil // it is the last
+		}},
+	}
+}
+
+// nameServer says of every name that there is none.
+const nameServer = `rm -f /etc/resolv.conf; echo nameserver 127.0.0.77 > /etc/resolv.conf
+systemd-run --unit=dns python3 -c '
+import socket
+s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.77", 53))
+while True:
+    q, at = s.recvfrom(512); s.sendto(q[:2] + bytes([0x81, 0x83]) + q[4:], at)'`
+
+// TestThirtyFaults wants the first line of status to name the cause of 28, within 15 seconds.
+func TestThirtyFaults(t *testing.T) {
+	c := breaking{lives(t, shape{controlPlanes: 3, workers: 2, public: true, services: true, closed: true, metrics: metricsAt, kubernetes: []string{"encryptSecrets: true"}})}
+	c.sh(c.named("w1"), nameServer)
+	t.Run("looks", func(t *testing.T) { testLooks(t, c.formation) })
+	c.t = t
+	c.sh(c.named("w1"), "systemctl start kubelet") // should that have failed
+	table, right := "| fault | asked on | the first line of `bootstrap status` | names it after |\n|---|---|---|---|\n", 0
+	for _, f := range append(c.ofNetwork(), c.ofServers()...) {
+		for _, name := range []string{"cp1", f.askedOn} {
+			c.sh(c.named(name), "bootstrap status --watch --timeout 4m")
+		}
+		mend := f.make()
+		began, first := time.Now(), ""
+		err := c.within(15*time.Second, func() error {
+			first, _, _ = strings.Cut(c.sh(c.named(f.askedOn), "bootstrap status"), "\n")
+			if !regexp.MustCompile("^PROBLEM: .*" + f.names).MatchString(first) {
+				c.pause(time.Second / 2)
+				return errors.New(first)
+			}
+			return nil
+		})
+		verdict := "**not within 15 s**"
+		if took := time.Since(began); err == nil && took <= 15*time.Second {
+			verdict, right = fmt.Sprintf("%.1f s", took.Seconds()), right+1
+		}
+		line := fmt.Sprintf("| %s | %s | %s | %s |\n", f.what, f.askedOn, strings.TrimPrefix(first, "PROBLEM: "), verdict)
+		t.Log(line)
+		if table += line; mend != nil {
+			mend()
+		}
+	}
+	if right < 28 {
+		t.Errorf("%d are named in time", right)
+	}
+	if path := os.Getenv("MUSTER_FAULT_TABLE"); path != "" {
+		page, err := os.ReadFile(path)
+		c.must(err)
+		head, _, _ := strings.Cut(string(page), "| fault |")
+		c.must(os.WriteFile(path, []byte(head+table), 0o644))
+	}
+}

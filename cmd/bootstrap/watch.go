@@ -82,7 +82,7 @@ func watchStatus(ctx context.Context, s cli.Streams, socket string, timeout time
 func isReady(s member.Status) bool { return s.Condition() == string(member.Ready) }
 
 func (l serverList) named() []member.Status {
-	return slices.DeleteFunc(slices.Clone(l.Servers), func(s member.Status) bool { return s.Name == "" && s.Phase == "" })
+	return slices.DeleteFunc(slices.Clone(l.Servers), func(s member.Status) bool { return s.Name == "" && s.Phase == "" || !s.HasAgent() })
 }
 
 func (l serverList) well() bool {

@@ -19,6 +19,7 @@ type Upkeep[Who any] interface {
 
 // LookRequest says what is wanted beside the status.
 type LookRequest struct {
+	Person  bool     `json:"person,omitempty"` // asks, and not an agent by itself
 	Marks   bool     `json:"marks,omitempty"`
 	Reach   []uint16 `json:"reach,omitempty"`   // ports of the caller to try
 	Support bool     `json:"support,omitempty"` // for control planes only

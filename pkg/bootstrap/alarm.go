@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -14,21 +15,28 @@ import (
 const watchEvery = 15 * time.Second
 
 // watch tells the first line of the diagnosis to whoever looks at this server. It asks the others
-// only while something seems wrong from here, and in a large cluster seldom: all see the same.
+// only when something seems wrong from here twice in a row, since programs restart, and in a large
+// cluster seldom: all see the same.
 func (l *lookout) watch(ctx context.Context) error {
 	var shown, reported *string
-	var due time.Time
+	var due, reportDue time.Time
 	for sleep(ctx, watchEvery) == nil {
 		if !l.connected.Load() || !l.status.Settled() || !l.fabric.Trust.Enrolled() {
 			continue
 		}
 		var causes []diagnosis.Cause
-		if others := l.everybody(); l.troubled(ctx, others) {
-			if time.Now().Before(due) {
-				continue
-			}
-			due = time.Now().Add(time.Duration(len(others)) * time.Second)
-			_, causes = l.Diagnose(ctx)
+		others := l.everybody()
+		switch pause := time.Duration(len(others)+1) * time.Second; {
+		case !l.troubled(ctx, others):
+			due = time.Time{}
+		case due.IsZero():
+			due = time.Now().Add(rand.N(pause))
+			continue
+		case time.Now().Before(due):
+			continue
+		default:
+			due = time.Now().Add(pause)
+			_, causes = l.diagnose(ctx, false)
 		}
 		l.causes.Store(&causes)
 		line, own := "", ""
@@ -41,17 +49,27 @@ func (l *lookout) watch(ctx context.Context) error {
 			shown = &line
 			l.show(ctx, line)
 		}
-		if reported == nil || !sameButTimes(*reported, own) {
-			if _, err := l.upkeep.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepProblem, Text: own}); err == nil {
+		if (reported == nil || !sameButTimes(*reported, own)) && time.Now().After(reportDue) {
+			if l.report(ctx, own) == nil {
 				reported = &own
+			} else { // the control planes are down, or of an earlier release
+				reportDue = time.Now().Add(2 * time.Minute)
 			}
 		}
 	}
 	return nil
 }
 
+// report has a control plane show it on this server's node.
+func (l *lookout) report(ctx context.Context, problem string) error {
+	ctx, cancel := context.WithTimeout(ctx, lastPause)
+	defer cancel()
+	_, err := l.upkeep.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepProblem, Text: problem})
+	return err
+}
+
 func (l *lookout) troubled(ctx context.Context, others []answer) bool {
-	failed, own := l.failed(ctx, false), l.board.read()
+	failed, own := l.failed(ctx, Asked{}), l.board.read()
 	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.hands.System.FullDisk() != "" ||
 		slices.ContainsFunc(others, func(a answer) bool { return a.unseen }) ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
@@ -73,7 +91,7 @@ func (l *lookout) show(ctx context.Context, cause string) {
 // Measured is what the metrics are made of: this server's status, and the causes that it saw last.
 // It asks no other server.
 func (l *lookout) Measured(ctx context.Context) (own member.Status, causes []string) {
-	failed := l.failed(ctx, false)
+	failed := l.failed(ctx, Asked{})
 	if own = l.status.Status(ctx); own.Health != nil {
 		own.Health.Failed = failed
 	}

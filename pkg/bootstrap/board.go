@@ -219,7 +219,7 @@ func (b *statusBoard) insist(ctx context.Context, try func(context.Context) erro
 // passing is what differs each time in errors that say the same: the time of day, how
 // long something took, the port that a connection came from, and the name of a temporary file.
 var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[.\d]*(Z| ?[+-]\d\d:?\d\d)?( [A-Z]{3,4})?( m=[+-][.\d]+)?` +
-	`|\b(\d+(\.\d+)?(h|m|s|ms|µs|ns))+\b|:\d+->|/\.muster-\S+-\d+`)
+	`|[A-Z][a-z]{2} \d\d? \d\d:\d\d:\d\d UTC|\b(\d+(\.\d+)?(h|m|s|ms|µs|ns))+\b|:\d+->|/\.muster-\S+-\d+`)
 
 // sameButTimes says whether two sentences say the same, so that the journal does not get
 // a line each time.

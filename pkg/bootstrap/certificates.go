@@ -209,6 +209,8 @@ func (k *certificateKeeper) carryOut(ctx context.Context, todo plan.Upkeep) erro
 	if problem := clock.renewalProblem(); problem != "" {
 		return errors.New(problem)
 	}
+	k.board.change(func(s *member.Status) { s.Certificates.Renewing = true })
+	defer k.board.change(func(s *member.Status) { s.Certificates.Renewing = false })
 	for _, step := range todo.Steps {
 		var err error
 		switch step {

@@ -17,8 +17,8 @@ import (
 
 // Doctor checks this server, and tells those who are at it.
 type Doctor interface {
-	// Failed runs the checks that are due, and says which fail. A person is not kept waiting.
-	Failed(ctx context.Context, p Patient, person bool) []member.Check
+	// Failed runs the checks that are due, and says which fail.
+	Failed(ctx context.Context, p Patient, how Asked) []member.Check
 	Addresses() []netip.Addr
 	// Unreached tries ports of another server.
 	Unreached(ctx context.Context, at netip.Addr, ports []uint16) []uint16
@@ -28,6 +28,12 @@ type Doctor interface {
 	Support(ctx context.Context) ([]byte, error)
 	Marks() []member.Mark
 	KeepMarks(all []member.Mark) error
+}
+
+// Asked says who wants the checks.
+type Asked struct {
+	Hurry  bool // slow ones tell what they found last
+	Person bool // also those that bother others run now
 }
 
 // Patient is what the checks need to know of this server.
@@ -49,7 +55,7 @@ type lookout struct {
 	causes  atomic.Pointer[[]diagnosis.Cause]
 }
 
-func (l *lookout) failed(ctx context.Context, person bool) []member.Check {
+func (l *lookout) failed(ctx context.Context, how Asked) []member.Check {
 	if !l.connected.Load() {
 		return nil
 	}
@@ -58,13 +64,13 @@ func (l *lookout) failed(ctx context.Context, person bool) []member.Check {
 	if hasNode(l.status.kubernetes) && own.Phase != member.Leaving && own.Phase != member.Left {
 		p.Role = own.Role
 	}
-	return l.doctor.Failed(ctx, p, person)
+	return l.doctor.Failed(ctx, p, how)
 }
 
 // checked is this server's status, with what its checks found.
-func (l *lookout) checked(ctx context.Context) member.Status {
+func (l *lookout) checked(ctx context.Context, person bool) member.Status {
 	failed := make(chan []member.Check, 1)
-	go func() { failed <- l.failed(ctx, true) }()
+	go func() { failed <- l.failed(ctx, Asked{Hurry: true, Person: person}) }()
 	if len(l.board.read().Network.Peers) > 0 {
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
@@ -91,7 +97,7 @@ func (l *lookout) Look(ctx context.Context, from agent.Caller, r agent.LookReque
 	if len(r.Reach) > 0 {
 		reply.Unreached = l.doctor.Unreached(ctx, from.Address, r.Reach[:min(len(r.Reach), 10)])
 	}
-	reply.Status = l.checked(ctx)
+	reply.Status = l.checked(ctx, r.Person)
 	return reply, err
 }
 
@@ -108,7 +114,7 @@ func (l *lookout) everybody() (all []answer) {
 		seen[p.Inst] = true
 	}
 	for _, m := range l.fabric.Restore.Members() {
-		if !seen[m.Inst] && !m.Removed {
+		if !seen[m.Inst] && !m.Removed && m.HW != member.UnknownHW {
 			all = append(all, answer{peer: Peer{Inst: m.Inst, HW: m.HW, Address: m.Address}, unseen: true})
 		}
 	}
@@ -135,9 +141,13 @@ func (l *lookout) lookAt(ctx context.Context, all []answer, patience time.Durati
 // Diagnose is the status of all servers, and what is wrong. Without etcd no server is ready,
 // whatever Kubernetes told it last.
 func (l *lookout) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Cause) {
+	return l.diagnose(ctx, true)
+}
+
+func (l *lookout) diagnose(ctx context.Context, person bool) ([]member.Status, []diagnosis.Cause) {
 	others := make(chan []answer, 1)
-	go func() { others <- l.lookAt(ctx, l.everybody(), askEach, agent.LookRequest{}) }()
-	own := l.checked(ctx)
+	go func() { others <- l.lookAt(ctx, l.everybody(), askEach, agent.LookRequest{Person: person}) }()
+	own := l.checked(ctx, person)
 	all, listed := l.status.list(ctx, own, func(context.Context) []answer { return <-others })
 	if !l.status.Settled() && own.Restore == "" {
 		return all, nil // each wait has its own sentence
@@ -149,6 +159,9 @@ func (l *lookout) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Ca
 	for i, one := range all {
 		if one.Phase == member.Ready && !one.Time.IsZero() && (down || one.Restore != "") {
 			all[i].Phase, all[i].Since = member.Waiting, time.Time{}
+		}
+		if down && strings.HasPrefix(one.Problem, "reading node ") && !strings.Contains(one.Problem, "\n") {
+			all[i].Problem = "" // it only follows
 		}
 		if strings.HasPrefix(one.Waiting, waitsForNode) && (down || diagnosis.Explains(causes, one.Name)) {
 			all[i].Waiting = "Kubernetes to call this node Ready, once the problem above is solved"

@@ -32,7 +32,7 @@ func (d *fakeDoctor) with(do func()) {
 	do()
 }
 
-func (d *fakeDoctor) Failed(context.Context, Patient, bool) (failed []member.Check) {
+func (d *fakeDoctor) Failed(context.Context, Patient, Asked) (failed []member.Check) {
 	d.with(func() { failed = d.failed })
 	return failed
 }

@@ -276,8 +276,7 @@ var errNoRows = errors.New("the directory does not say who the members are; docs
 // members is the status of every member, to decide by: none is left out, and name and role
 // are the directory's. One that does not answer has no time.
 func (s *statusServer) members(ctx context.Context) ([]member.Status, error) {
-	// A worker that somebody joined by hand has no agent.
-	rows := slices.DeleteFunc(s.knownRows(ctx), func(m member.Member) bool { return m.HW == member.UnknownHW && m.Role == member.Worker })
+	rows := slices.DeleteFunc(s.knownRows(ctx), func(m member.Member) bool { return !m.HasAgent() })
 	if len(rows) == 0 {
 		return nil, errNoRows
 	}

@@ -54,7 +54,7 @@ type diagnosis struct {
 func Of(servers []member.Status, listed bool) []Cause {
 	d := &diagnosis{explained: map[string]bool{}}
 	servers = where(servers, func(s member.Status) bool {
-		return s.Name != "" && (s.HW != member.UnknownHW || s.Role != member.Worker)
+		return s.Name != "" && s.HasAgent()
 	})
 	planes := where(servers, func(s member.Status) bool { return s.Role == member.ControlPlane })
 	others := where(servers, func(s member.Status) bool { return s.Role != member.ControlPlane })
@@ -89,7 +89,7 @@ func Of(servers []member.Status, listed bool) []Cause {
 	if !d.down {
 		d.checks(servers, "pod-network", "controller-manager", "scheduler")
 	}
-	if len(d.causes) == 0 {
+	if len(d.causes) == 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Phase == member.Ready && !busy(s) }) {
 		d.checks(servers, "endpoint")
 	}
 	d.rest(servers)

@@ -83,7 +83,7 @@ func TestOf(t *testing.T) {
 		{"one router", func(s servers) { sessions(s, "established", "active") }, true, "[routers]", "The router 169.254.255.2 has no"},
 		{"one server's sessions", func(s servers) { sessions(s, "established", "established"); sessions(s[3:], "active", "active") }, true, "[routers]", "w1: a BGP session is down"},
 		{"the directory's processes", func(s servers) { fails(s[1:3], "directory") }, false, "[directory]", "cp2, cp3: "},
-		{"only the endpoint", func(s servers) { fails(s[3:], "endpoint", "dns") }, true, "[endpoint]", ""},
+		{"only the endpoint", func(s servers) { s[0].Phase = member.Ready; fails(s[3:], "endpoint", "dns") }, true, "[endpoint]", ""},
 		{"stopped for good", func(s servers) { s[3].Phase, s[3].Problem = member.Stopped, "why" }, true, "[stuck]", ": why"},
 		{"a clock", func(s servers) { s[3].Time = now.Add(-time.Hour) }, true, "[clock]", "w1 is 1h0m0s behind cp"},
 	} {

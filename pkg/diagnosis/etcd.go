@@ -20,7 +20,8 @@ func (d *diagnosis) controlPlane(planes, silent []member.Status) {
 		return
 	}
 	text := majority(planes)
-	if d.down = text != ""; d.down {
+	upgrading := len(planes) < 3 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Upkeep.State == member.UpkeepRunning })
+	if d.down = text != ""; d.down && !upgrading { // fewer than three have none while one restarts
 		d.add(NoMajority, silent, text)
 	}
 	if slices.ContainsFunc(planes, func(s member.Status) bool { return etcdOf(s).Full }) {

@@ -41,7 +41,7 @@ func (d *diagnosis) silent(servers []member.Status) {
 		return !answers(s) && !d.explained[s.Name] && !successor
 	})
 	if off := where(missing, func(s member.Status) bool { return !s.AgentStopped }); len(off) > 0 {
-		text := absence(off[0]) + ": it is off, or cut off from the private network."
+		text := absence(off[0]) + ": it is off, rebooting, or cut off from the private network."
 		if len(off) > 1 {
 			text = fmt.Sprintf("%s are silent, %s since at least %s: they are off, or cut off from the private network. Look for what they share.", names(off), off[0].Name, moment(off[0].SilentSince))
 		}
@@ -51,7 +51,7 @@ func (d *diagnosis) silent(servers []member.Status) {
 		d.add(Silent, off, text+" Check power and cable; bootstrap status on the server's console says more. For one that is gone for good, run bootstrap replace.")
 	}
 	if on := where(missing, func(s member.Status) bool { return s.AgentStopped }); len(on) > 0 {
-		d.add(AgentStopped, on, names(on)+": the server is on, but its agent does not run. Kubernetes does not need it. Run systemctl restart muster there; journalctl -u muster says why it ended.")
+		d.add(AgentStopped, on, names(on)+": the server is on, but its agent does not run. Kubernetes does not need it. Unless it is just restarting, run systemctl restart muster there; journalctl -u muster says why it ended.")
 	}
 }
 
@@ -73,7 +73,10 @@ func (d *diagnosis) routers(servers []member.Status) {
 	var hit []member.Status
 	var one member.PeerStatus
 	for _, router := range slices.SortedFunc(maps.Keys(down), netip.Addr.Compare) {
-		if one = why[router]; up[router] == 0 && (len(down[router]) > 1 || len(up) == 0) {
+		if len(dead) == 0 {
+			one = why[router]
+		}
+		if up[router] == 0 && (len(down[router]) > 1 || len(up) == 0) {
 			dead = append(dead, router.String())
 		}
 		hit = append(hit, down[router]...)

@@ -32,7 +32,7 @@ func failing(s member.Status, check string) (member.Check, bool) {
 
 // busy servers stop and start their parts on purpose.
 func busy(s member.Status) bool {
-	return s.Upkeep.State == member.UpkeepRunning || s.Restore != "" || s.Etcd != "" || s.Agent.State == member.AgentTrial
+	return s.Upkeep.State == member.UpkeepRunning || s.Restore != "" || s.Etcd != "" || s.Agent.State == member.AgentTrial || s.Certificates.Renewing
 }
 
 // checks makes one cause of each, for all servers on which it fails. The first of them has the word.

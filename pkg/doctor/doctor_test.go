@@ -158,7 +158,7 @@ func TestWatch(t *testing.T) {
 		}{{true, true, ""}, {true, false, "own 0s, slow 0s, "}, {false, true, ""}, {true, true, "own 30s, far 30s, "}} {
 			broken = step.broken
 			asked, got := time.Now(), ""
-			for _, c := range w.Failed(t.Context(), Server{Role: member.Worker}, Ask{Person: true, Starting: step.starting}) {
+			for _, c := range w.Failed(t.Context(), Server{Role: member.Worker}, Ask{Hurry: true, Person: true, Starting: step.starting}) {
 				got += fmt.Sprintf("%s %s, ", c.Name, c.Since.Sub(began))
 			}
 			if got != step.want || time.Since(asked) > 100*time.Millisecond {

@@ -107,7 +107,7 @@ func (s Server) podNetwork(context.Context) member.Check {
 		return noNode
 	}
 	if files, _ := filepath.Glob(s.path(layout.CNIConfDir) + "/*.[cj]*"); len(files) == 0 { // conf, conflist, json
-		return fail("No pod can start there. Install one, or delete its pod on that node to have it written again: kubectl get pods -A -o wide.", "there is no pod network: %s is empty", layout.CNIConfDir)
+		return fail("No pod can start there. Its pod on that node writes it at its start: see kubectl get pods -A -o wide. If the cluster has none, install one.", "there is no pod network: %s is empty", layout.CNIConfDir)
 	}
 	return ok("it is configured")
 }

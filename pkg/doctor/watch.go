@@ -24,8 +24,8 @@ type watchState struct {
 
 // Ask says how a watch is asked.
 type Ask struct {
-	// Person wants it fresh, and does not wait for slow checks: those tell what they found last.
-	Person bool
+	Hurry  bool // slow checks tell what they found last
+	Person bool // wants those outside fresh, too
 	// Starting says that the server has just booted or joined: what has never passed is on its way.
 	Starting bool
 }
@@ -35,7 +35,10 @@ type Ask struct {
 func (w *Watch) Failed(ctx context.Context, s Server, ask Ask) (failed []member.Check) {
 	ages, wait := map[watched]time.Duration{often: time.Second, outside: 5 * time.Minute}, limit
 	if ask.Person {
-		ages[outside], wait = 5*time.Second, 100*time.Millisecond
+		ages[outside] = 5 * time.Second
+	}
+	if ask.Hurry {
+		wait = 100 * time.Millisecond
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

@@ -66,12 +66,12 @@ func readMetadata(ctx context.Context, c cluster.Cluster, p bootstrap.Patient) (
 	return reader.Read(ctx)
 }
 
-func (d *ownDoctor) Failed(ctx context.Context, p bootstrap.Patient, person bool) []member.Check {
+func (d *ownDoctor) Failed(ctx context.Context, p bootstrap.Patient, how bootstrap.Asked) []member.Check {
 	starting := slices.ContainsFunc([]string{layout.Boot, layout.KubeletConf}, func(path string) bool {
 		info, err := os.Stat(path)
 		return err == nil && time.Since(info.ModTime()).Abs() < 2*time.Minute
 	})
-	return d.watch.Failed(ctx, patient(d.revised.now, d.units, p), doctor.Ask{Person: person, Starting: starting})
+	return d.watch.Failed(ctx, patient(d.revised.Effective(), d.units, p), doctor.Ask{Hurry: how.Hurry, Person: how.Person, Starting: starting})
 }
 
 func (*ownDoctor) Addresses() []netip.Addr { return doctor.Addresses() }
@@ -88,7 +88,7 @@ func (d *ownDoctor) Notice(ctx context.Context, line string) error {
 }
 
 func (d *ownDoctor) Support(ctx context.Context) ([]byte, error) {
-	return Collect(ctx, support.Files{}, d.revised.now, d.revised.own).Pack(time.Now())
+	return Collect(ctx, support.Files{}, d.revised.Effective(), d.revised.own).Pack(time.Now())
 }
 
 // Collect adds what support needs of this server to some files, and takes the secrets out of all.

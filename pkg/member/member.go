@@ -54,6 +54,9 @@ type Member struct {
 	Epoch   uint64     `json:"epoch"`            // of the decree under which the row was made
 }
 
+// HasAgent is false for a worker that somebody joined by hand.
+func (m Member) HasAgent() bool { return m.HW != UnknownHW || m.Role != Worker }
+
 // Revoked is a member that was removed: its certificate counts no more. The
 // fields are those of its former row.
 type Revoked struct {

@@ -56,10 +56,11 @@ type Status struct {
 
 // CertificateStatus says when the first of a server's certificates ends.
 type CertificateStatus struct {
-	End    time.Time `json:"end,omitzero"`
-	File   string    `json:"file,omitempty"`   // that has it
-	Detail string    `json:"detail,omitempty"` // why one that is due is not renewed yet, a sentence
-	CAEnd  time.Time `json:"caEnd,omitzero"`   // of the first CA
+	End      time.Time `json:"end,omitzero"`
+	File     string    `json:"file,omitempty"`     // that has it
+	Detail   string    `json:"detail,omitempty"`   // why one that is due is not renewed yet, a sentence
+	CAEnd    time.Time `json:"caEnd,omitzero"`     // of the first CA
+	Renewing bool      `json:"renewing,omitempty"` // what reads them restarts now
 }
 
 // AgentStatus is the agent's own program, and its exchange for the pinned one.

@@ -167,11 +167,16 @@ func (c *Client) Status(ctx context.Context, p agent.Peer) (member.Status, error
 	if err != nil {
 		return s, err
 	}
+	return saidBy(s, from, p), nil
+}
+
+// saidBy takes who a server is from its certificate and its address, not from its word.
+func saidBy(s member.Status, from agent.Caller, p agent.Peer) member.Status {
 	s.Inst, s.HW, s.Address = from.Inst, from.HW, p.Address
 	if s.Name != "" {
 		s.Name = member.NameOf(s.Inst, s.Name)
 	}
-	return s, nil
+	return s
 }
 
 // Members reads the directory. One of an older release passes names on that are none.
@@ -255,7 +260,9 @@ func (c *Client) Keys(ctx context.Context, p agent.Peer, request agent.KeysReque
 
 // Look has a server check itself.
 func (c *Client) Look(ctx context.Context, p agent.Peer, request agent.LookRequest) (agent.LookReply, error) {
-	return call[agent.LookReply](ctx, c, p, http.MethodPost, "/v1/look", request)
+	reply, from, err := callFrom[agent.LookReply](ctx, c, p, http.MethodPost, "/v1/look", request)
+	reply.Status = saidBy(reply.Status, from, p)
+	return reply, err
 }
 
 // Upkeep asks a control plane for a step of the caller's upkeep.

@@ -84,13 +84,13 @@ func (s Server) Collect(ctx context.Context, files Files) Files {
 	keep("cluster.yaml", data, err)
 	hide := strings.NewReplacer(s.secrets(files)...)
 	for name, data := range files {
-		files[name] = looksSecret.ReplaceAll([]byte(hide.Replace(string(data))), []byte("${1}${2}${3}"+cluster.Hidden))
+		files[name] = looksSecret.ReplaceAll([]byte(hide.Replace(string(data))), []byte("${1}${2}${4}"+cluster.Hidden+"${3}"))
 	}
 	return files
 }
 
 // looksSecret finds those that muster does not know: keys, tokens, and passwords in JSON or a URL.
-var looksSecret = regexp.MustCompile(`("(?:md5|password)": ?")(?:[^"\\]|\\.)*|(://)[^/\s:@]+:[^/\s@]+|((?:Bearer|Basic) )[\w.~+/=-]{8,}` +
+var looksSecret = regexp.MustCompile(`("(?:md5|password)": ?")(?:[^"\\]|\\.)*|(://)[^/\s:@"]+:[^/\s@"]+(@)|((?:Bearer|Basic) )[\w.~+/=-]{8,}` +
 	`|(?s:-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:PRIVATE KEY-----|$))|\b[a-z0-9]{6}\.[a-z0-9]{16}\b|AGE-SECRET-KEY-\w+|\beyJ[\w-]+\.[\w-]+\.[\w-]+`)
 
 var storedPassword = regexp.MustCompile(`(?:"(?:md5|password)": ?)("(?:[^"\\]|\\.)+")|secret"?: "?([\w+/=]+)`)

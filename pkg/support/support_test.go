@@ -32,7 +32,7 @@ func TestNoSecrets(t *testing.T) {
 		}
 	}
 	encoded := base64.StdEncoding.EncodeToString([]byte(own.APIToken))
-	logged := `phase=ready planted+secret/= planted%2Bsecret%2F%3D planted-other planted-token planted-invitation POST /planted-path planted-registry planted"md5 "planted\"md5" plantedKEY0= ` + encoded + `
+	logged := `phase=ready "https://10.0.0.1:6443", planted+secret/= planted%2Bsecret%2F%3D planted-other planted-token planted-invitation POST /planted-path planted-registry planted"md5 "planted\"md5" plantedKEY0= ` + encoded + `
 "kind: Secret\ndata: planted" abcdef.planted012345678 https://anna:planted@mirror.example.net/x Bearer planted.planted AGE-SECRET-KEY-planted eyJplanted.planted.planted
 -----BEGIN EC PRIVATE KEY-----
 planted
@@ -48,7 +48,7 @@ planted
 			t.Errorf("%s:\n%s", name, data)
 		}
 	}
-	for name, want := range map[string]string{"journal/muster.log": "phase=ready", "status.json": "@mirror.example.net/x", "routes.txt": "the end", "files" + layout.Device: `"cp1"`, "cluster.yaml": "hooks.example.net"} {
+	for name, want := range map[string]string{"journal/muster.log": `phase=ready "https://10.0.0.1:6443",`, "status.json": "@mirror.example.net/x", "routes.txt": "the end", "files" + layout.Device: `"cp1"`, "cluster.yaml": "hooks.example.net"} {
 		if !strings.Contains(string(got["cp1/"+name]), want) {
 			t.Errorf("%s lacks %q: %s", name, want, got["cp1/"+name])
 		}

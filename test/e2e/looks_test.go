@@ -47,7 +47,7 @@ tar xOf /run/all.tar.gz muster-support/w1/journal/muster-units.log | grep -q RED
 ! zcat /run/all.tar.gz | grep -aFf /run/planted`)
 	c.contains(c.refused(w1, "bootstrap support --all /run/all.tar.gz"), "only a control plane")
 
-	c.eventually(time.Minute, "the problem to be told without anybody asking", func() error {
+	c.eventually(4*time.Minute, "the problem to be told without anybody asking", func() error {
 		_, err := w1.Exec(c.ctx, "sh", "-ec", "systemctl show -P StatusText muster | grep 'PROBLEM: w1: the kubelet'; grep 'the kubelet' /run/motd.d/muster")
 		if err == nil {
 			_, err = cp1.Exec(c.ctx, "sh", "-ec", "kubectl describe node w1 > /run/w1; grep 'muster.dev/problem' /run/w1; grep ServerProblem /run/w1")

@@ -41,7 +41,7 @@ func (c breaking) freezes(names, pids string) func() func() {
 }
 
 func (c breaking) hides(names, file string) func() func() {
-	return c.on(names, "mkdir /root/aside; mv "+file+" /root/aside", "mv /root/aside/* $(dirname '"+file+"'); rmdir /root/aside")
+	return c.on(names, "mkdir /root/aside; mv "+file+" /root/aside", "cp /root/aside/* $(dirname '"+file+"'); rm -r /root/aside") // containerd overlooks a file that is moved in
 }
 
 func (c breaking) atRouters(script string) {
@@ -127,7 +127,7 @@ func (c breaking) ofServers() []fault {
 			"cp "+manifests+"kube-apiserver.yaml /root; sed 's/--allow-privileged/--mistyped/' /root/kube-apiserver.yaml > "+manifests+"kube-apiserver.yaml", "mv /root/kube-apiserver.yaml "+manifests)},
 		{"a worker has no power", "cp1", "w1 has been silent", c.loses("w1")},
 		{"one power supply fails, of two servers", "cp1", "cp3, w2 are silent", c.loses("cp3", "w2")},
-		{"no majority of etcd", "cp1", "etcd has 1 of 3 members", c.hides("cp2 cp3", manifests+"etcd.yaml")},
+		{"no majority of etcd", "cp1", "etcd has 1 of 3 members", c.loses("cp2", "cp3")},
 		{"a control plane's disk is full", "cp1", "cp2: the disk is full", c.on("cp2", fill, "rm /var/lib/etcd/filler")},
 		{"/var is read-only", "cp1", "w2: the file system of .* is read-only", func() func() {
 			script := fmt.Sprintf(`at=$(findmnt -no TARGET -T %s); mount -o remount,errors=remount-ro $at; echo test > /sys/fs/ext4/$(basename $(findmnt -no SOURCE $at))/trigger_fs_error`, c.named("w2").HostPath("/var/lib/muster"))

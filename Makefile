@@ -31,8 +31,8 @@ build: go sysroot ## build bin/userdata and bin/bootstrap
 	# grpcnotrace: GoBGP's gRPC otherwise links html/template, whose use of reflection
 	# keeps 4 MB of methods that nobody calls. nethttpomithttp2: 0.5 MB; the agent
 	# asks and answers in HTTP/1.1, which mirrors and API servers all speak. -l: inlining
-	# outside the standard library costs 1.5 MB, and the agent mostly waits.
-	go build -gcflags=all=-l -gcflags=std= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
+	# outside the runtime and cryptography costs 2 MB, and the agent mostly waits.
+	go build -gcflags=all=-l -gcflags={runtime,internal/...,sync/...,math/...,crypto/internal/...,vendor/golang.org/x/crypto/...}= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
 install: ## install both programs, manual pages and completions that make build made: PREFIX=/usr/local DESTDIR=
 	DESTDIR="$(DESTDIR)" PREFIX="$(or $(PREFIX),/usr/local)" images/install.sh bin

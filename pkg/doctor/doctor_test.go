@@ -76,6 +76,8 @@ func TestFiles(t *testing.T) {
 		lay(t, s, layout.KubernetesPKI+"/etcd/peer.crt", string(out))
 		want(t, s.certificates(ctx), state, "ends on")
 	}
+	lay(t, s, layout.KubernetesPKI+"/apiserver.crt", "") // as after a power loss
+	want(t, s.certificates(ctx), member.CheckFail, "apiserver.crt holds no certificate")
 }
 
 func TestWhatTheAgentTells(t *testing.T) {

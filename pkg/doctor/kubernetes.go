@@ -190,9 +190,13 @@ func (s Server) dates(remedy string, files ...string) member.Check {
 		if !filepath.IsAbs(file) {
 			file = layout.KubernetesPKI + "/" + file
 		}
-		block, _ := pem.Decode([]byte(s.read(file)))
-		if block == nil {
+		data, err := os.ReadFile(s.path(file))
+		if err != nil {
 			continue
+		}
+		block, _ := pem.Decode(data)
+		if block == nil {
+			return fail("Put it back from a copy, or reinstall the server.", "%s holds no certificate", file)
 		}
 		if c, err := x509.ParseCertificate(block.Bytes); err == nil && (first == nil || c.NotAfter.Before(first.NotAfter)) {
 			first, name = c, file

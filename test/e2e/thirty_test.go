@@ -29,7 +29,7 @@ func (c breaking) on(names, script, mend string) func() func() {
 			c.sh(c.named(name), script)
 		}
 	}
-	return func() func() { run(script); return func() { run(mend) } }
+	return func() func() { run(script); return func() { run(mend + "; sync -f /etc/kubernetes") } } // the power may go next
 }
 
 func (c breaking) stops(names, unit string) func() func() {

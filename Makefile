@@ -103,7 +103,7 @@ check-pages: go ## look at the report in Chromium, keep the pictures in bin/page
 	test/need.sh pages
 	MUSTER_PAGES=$(CURDIR)/bin/pages $(PURE) go test -count=1 ./pkg/report ./pkg/metrics
 
-fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (12 minutes)
+fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (8 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e
 
 crash-table: image ## take the power from a server at every point of its way into the cluster, and print the table (45 minutes; ROUND=05: one of 21 formations)

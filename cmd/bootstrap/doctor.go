@@ -15,7 +15,6 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/doctor"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/member"
@@ -89,8 +88,8 @@ func clusterToCheck(path string) (cluster.Cluster, error) {
 }
 
 func examine(ctx context.Context, c cluster.Cluster) checkList {
-	return checkList{1, machine.Examine(ctx, c, func(ctx context.Context, ports []uint16) (doctor.Told, error) {
-		return askAnswer[[]uint16, doctor.Told](ctx, layout.Socket, "doctor", false, ports)
+	return checkList{1, machine.Examine(ctx, c, func(ctx context.Context, ports []uint16) (machine.Told, error) {
+		return askAnswer[[]uint16, machine.Told](ctx, layout.Socket, "doctor", false, ports)
 	})}
 }
 
@@ -113,7 +112,7 @@ func writeChecks(w io.Writer, checks []member.Check, all bool) {
 
 // handleLooks serves doctor, timeline, report and support.
 func handleLooks(mux *http.ServeMux, server *bootstrap.Server) {
-	handleAnswer(mux, "doctor", maxAct, func(ctx context.Context, _ bool, ports []uint16) (t doctor.Told, _ error) {
+	handleAnswer(mux, "doctor", maxAct, func(ctx context.Context, _ bool, ports []uint16) (t machine.Told, _ error) {
 		called := make(chan map[string][]uint16, 1)
 		go func() { called <- server.CallBack(ctx, ports) }()
 		t.Servers, _ = server.Diagnose(ctx)

@@ -114,6 +114,9 @@ func (*ownDoctor) KeepMarks(all []member.Mark) error {
 	return writeJSON(layout.Marks, keptMarks{1, all})
 }
 
+// Told is what the agent tells the checks.
+type Told = doctor.Told
+
 // Examine runs all checks of this server. ask has its agent tell, and has others try these ports.
 func Examine(ctx context.Context, c cluster.Cluster, ask func(context.Context, []uint16) (doctor.Told, error)) []member.Check {
 	var p bootstrap.Patient

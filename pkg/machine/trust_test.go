@@ -390,10 +390,15 @@ func TestHandOver(t *testing.T) {
 			t.Errorf("%s: its leaf is not used", name)
 		}
 	}
-	for _, broken := range [][]byte{nil, []byte("x"), bundle[:len(bundle)-40], bundle[:bytes.Index(bundle, []byte("-----BEGIN PRIVATE"))]} {
+	for _, broken := range [][]byte{nil, []byte("x"), bundle[:len(bundle)-40]} {
 		if err := trustAt(t, t.TempDir(), trustSpec, id("e")).AdoptAgentCA(broken, pin); err == nil {
 			t.Errorf("adopted %d bytes of %d", len(broken), len(bundle))
 		}
+	}
+	// Once that CA was replaced its certificate comes alone, and the key with the members'.
+	late := trustAt(t, t.TempDir(), trustSpec, id("e"))
+	if err := late.AdoptAgentCA(bundle[:bytes.Index(bundle, []byte("-----BEGIN PRIVATE"))], pin); err != nil || late.CanSign() {
+		t.Errorf("without the key: %v, it signs: %v", err, late.CanSign())
 	}
 }
 

@@ -265,7 +265,7 @@ func oneLine(text string) string {
 // since is how long a server is in its phase. Both times are of that server's
 // clock, which may differ from this one's until NTP runs.
 func since(s member.Status) string {
-	if s.Since.IsZero() || s.Time.IsZero() {
+	if s.Since.IsZero() || s.Time.IsZero() || s.Condition() == "faulty" { // its PROBLEM has the time
 		return "-"
 	}
 	return s.Time.Sub(s.Since).Truncate(time.Second).String()

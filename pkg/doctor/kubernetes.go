@@ -127,10 +127,11 @@ func (s Server) etcd(ctx context.Context) member.Check {
 // whyNot is the remedy for a static pod.
 func (s Server) whyNot(name string) string {
 	manifest := layout.Manifests + "/" + name + ".yaml"
-	if _, err := os.Stat(s.path(manifest)); err != nil {
+	info, err := os.Stat(s.path(manifest))
+	if err != nil {
 		return manifest + " is missing: put it back."
 	}
-	return "crictl logs $(crictl ps -aql --name " + name + ") says why; " + manifest + " starts it."
+	return "See crictl logs $(crictl ps -aql --name " + name + "), and " + manifest + ", last changed " + info.ModTime().UTC().Format("Jan 2 15:04:05 UTC") + "."
 }
 
 func (s Server) apiServer(ctx context.Context) member.Check {
@@ -227,7 +228,7 @@ func (s Server) snapshot(ctx context.Context) member.Check {
 		case s.Role == member.NoRole:
 			return noNode
 		case time.Since(newest.Time) > 48*time.Hour:
-			return warn("Run bootstrap snapshot on a control plane.", "no server has one of the last two days")
+			return warn("Run bootstrap snapshot on a control plane.", "no snapshot of etcd was saved in the last two days")
 		case newest.Recipients == 0:
 			return warn("Add a key of yours to spec.upkeep.snapshots.recipients.", "snapshots are lost with the control planes")
 		}

@@ -80,7 +80,7 @@ func (s Server) forwarding(context.Context) member.Check {
 	for _, family := range s.Cluster.Spec.Kubernetes.Families() {
 		key := map[int]string{4: "net.ipv4.ip_forward", 6: "net.ipv6.conf.all.forwarding"}[family]
 		if s.read("/proc/sys/"+strings.ReplaceAll(key, ".", "/")) == "0" {
-			return fail("Its pods are cut off. Run sysctl -w "+key+"=1, and look in /etc/sysctl.d for who changed it.", "forwarding of packets is off")
+			return fail("Its pods are cut off. Run sysctl -w "+key+"=1.", "forwarding of packets is off")
 		}
 	}
 	return ok("on")

@@ -24,7 +24,7 @@ type watchState struct {
 
 // Ask says how a watch is asked.
 type Ask struct {
-	Hurry  bool // slow checks tell what they found last
+	Hurry  bool // slow checks, and those outside, tell what they found last
 	Person bool // wants those outside fresh, too
 	// Starting says that the server has just booted or joined: what has never passed is on its way.
 	Starting bool
@@ -42,7 +42,11 @@ func (w *Watch) Failed(ctx context.Context, s Server, ask Ask) (failed []member.
 	}
 	waiting, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	for _, ended := range w.start(context.WithoutCancel(ctx), s, ages) {
+	ends := w.start(context.WithoutCancel(ctx), s, ages)
+	if !ask.Hurry {
+		ends[often] = append(ends[often], ends[outside]...)
+	}
+	for _, ended := range ends[often] {
 		select {
 		case <-ended:
 		case <-waiting.Done():
@@ -59,7 +63,8 @@ func (w *Watch) Failed(ctx context.Context, s Server, ask Ask) (failed []member.
 }
 
 // start begins the checks that are due, and returns the ends of those that it began.
-func (w *Watch) start(ctx context.Context, s Server, ages map[watched]time.Duration) (ends []chan struct{}) {
+func (w *Watch) start(ctx context.Context, s Server, ages map[watched]time.Duration) map[watched][]chan struct{} {
+	ends := map[watched][]chan struct{}{}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.state == nil {
@@ -74,7 +79,7 @@ func (w *Watch) start(ctx context.Context, s Server, ages map[watched]time.Durat
 		}
 		if one := w.state[c.name]; one.running == nil && time.Since(one.ended) >= ages[c.watched] {
 			one.running = make(chan struct{})
-			ends = append(ends, one.running)
+			ends[c.watched] = append(ends[c.watched], one.running)
 			go w.run(ctx, c, s, one)
 		}
 	}

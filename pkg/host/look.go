@@ -44,7 +44,7 @@ func (h *Host) Look() (all []member.Check) {
 			differ = append(differ, s.key+"="+s.value)
 		}
 	}
-	add("kernel-settings", member.CheckWarn, unless(differ == nil, "not set: %s; run sysctl -w with them; the agent does that when it starts", strings.Join(differ, " ")), "as the agent sets them")
+	add("kernel-settings", member.CheckWarn, unless(differ == nil, "some are not as muster wants them: run sysctl -w %s", strings.Join(differ, " ")), "as the agent sets them")
 	for _, r := range diskSpace {
 		name := "space-" + r.path[strings.LastIndex(r.path, "/")+1:]
 		free, err := h.Free(h.existingParent(r.path))

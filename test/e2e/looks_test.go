@@ -31,7 +31,7 @@ func testLooks(t *testing.T, c *formation) {
 	}
 	text := c.sh(w1, "bootstrap timeline formation")
 	t.Log(text)
-	c.contains(text, "critical path", "initialising", "cp2 ", "w2 ")
+	c.contains(text, "critical path", "KKK", "cp2 ", "w2 ")
 	c.must(xml.Unmarshal([]byte(c.sh(w1, "bootstrap timeline formation --svg")), new(struct{})))
 	c.contains(c.sh(cp1, "bootstrap report"), "holds "+elasticIP.Addr().String(), "w1: the kubelet does not run", "<svg")
 	c.contains(c.sh(cp1, fmt.Sprintf("curl -sf http://%s:%d/metrics", w1.Addr, metricsAt)), `muster_check_failing{check="kubelet"} 1`, `muster_bgp_session_up{router="169.254.255.1"} 1`)

@@ -69,7 +69,7 @@ func (p Plan) Render() ([]byte, error) {
 		return nil, err
 	}
 	c.Secret, c.APIToken = p.Secret, p.Token
-	return userdata.Render(c, userdata.Options{Platform: userdata.Platform{Name: "lab", Limit: 1 << 20}}) // no platform is in the way
+	return userdata.Render(c, userdata.Options{})
 }
 
 // File is the operator's cluster file.

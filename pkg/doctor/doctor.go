@@ -219,7 +219,7 @@ func (s Server) peers(ctx context.Context) (all []peer) {
 }
 
 // each asks all peers at once, and joins what is said.
-func each(peers []peer, ask func(peer) string) string {
+func each[P any](peers []P, ask func(P) string) string {
 	said := make([]string, len(peers))
 	var asking sync.WaitGroup
 	for i, p := range peers {

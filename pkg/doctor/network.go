@@ -108,29 +108,22 @@ func (s Server) dns(ctx context.Context) member.Check {
 	if servers == nil {
 		return warn(remedy, "no DNS server is set")
 	}
-	silent := each(nameServers(servers), func(p peer) string {
+	silent := each(servers, func(server string) string {
 		ctx, cancel := context.WithTimeout(ctx, patience)
 		defer cancel()
 		resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(p.name, "53"))
+			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(server, "53"))
 		}}
 		var said *net.DNSError
 		if _, err := resolver.LookupNS(ctx, "."); err == nil || errors.As(err, &said) && said.IsNotFound {
 			return ""
 		}
-		return p.name
+		return server
 	})
 	if silent == strings.Join(servers, "; ") {
 		return warn(remedy, "no DNS server answers (%s)", silent)
 	}
 	return ok("a DNS server answers")
-}
-
-func nameServers(names []string) (all []peer) {
-	for _, name := range names {
-		all = append(all, peer{name: name})
-	}
-	return all
 }
 
 func (s Server) routerRoutes(context.Context) member.Check {

@@ -147,7 +147,7 @@ func Examine(ctx context.Context, c cluster.Cluster, ask func(context.Context, [
 	}
 	h, s := newHost(c, units, nil, slog.New(slog.DiscardHandler)), patient(c, units, p)
 	h.MayLead = func() bool { is, _ := plan.Eligible(c.Spec.Servers.Eligible, p.Device); return is }
-	s.Hardware, _ = readHardware() // so does that of the hardware ID
+	s.Hardware, _ = readHardware() // the check of the hardware ID says what is missing
 	s.Synchronised, s.Images = clock{}.Synchronised, h.MissingImages
 	s.Agent = func(ctx context.Context) (doctor.Told, error) {
 		return ask(ctx, doctor.Ports(c.Spec.Ports, p.Role == member.ControlPlane))

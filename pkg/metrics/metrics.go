@@ -1,6 +1,7 @@
 // Package metrics writes what one server knows of itself in Prometheus' text format.
 //
-// Floor 1, for muster's own programs. The client library would add two megabytes to the agent.
+// Floor 1, for muster's own programs. It does without the client library: the agent is near its
+// budget of size.
 package metrics
 
 import (

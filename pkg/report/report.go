@@ -1,7 +1,7 @@
 // Package report writes the state of a cluster as one page, which needs nothing from outside.
 //
-// Floor 2, for muster's own programs. It does without html/template, which would add a megabyte to
-// the agent: every value goes through page.add.
+// Floor 2, for muster's own programs. It does without html/template, whose reflection keeps unused
+// methods in the agent: every value goes through page.add.
 package report
 
 import (

@@ -27,7 +27,7 @@ type Core struct {
 	fit         Fitness
 	candidate   Leader
 	evidence    string
-	conflict    string    // two decrees: a sentence; this server stops for good
+	conflict    string    // two decrees: a sentence; this server stops until its agent restarts
 	otherConfig []remark  // servers that run with another config, by inst
 	claims      []claim   // used while this server has no memory of its own
 	superseding Supersede // an operator's order under way

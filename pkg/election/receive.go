@@ -147,7 +147,7 @@ func (v Value) describe() string {
 func (s *step) contradiction(text string) {
 	if s.conflict == "" {
 		s.conflict = text + ": more servers were wiped or added than the quorum tolerates; this server stops; " +
-			"find out which servers belong to the cluster, and power off the others"
+			"find out which servers belong to the cluster, power off the others, and run systemctl restart muster on those that stay"
 		s.check = true
 	}
 }

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -78,6 +79,11 @@ func TestOneTwice(t *testing.T) {
 			goes, stays = stays, goes
 		}
 		r.must(r.by[goes].PowerLoss(r.ctx))
+		// Two that lead themselves have stopped each other, and say what to do.
+		const restart = "systemctl restart muster"
+		if s := r.until(stays, "it answers", func(member.Status) bool { return true }); strings.Contains(s.Waiting+s.Problem, restart) {
+			r.operate(stays, strings.Fields(restart)...)
+		}
 		r.formed(stays)
 	})
 	// The same out of sight: two clusters, outside of the law. It shows that the

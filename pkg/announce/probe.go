@@ -11,7 +11,10 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 const (
@@ -30,6 +33,7 @@ const withoutEtcd = "?exclude=etcd&exclude=etcd-readiness"
 // Prober looks at one API server. It is used by one goroutine at a time.
 type Prober struct {
 	url, caFile string
+	alone       bool
 	client      *http.Client
 	loaded      os.FileInfo // of the CA file that client trusts
 }
@@ -37,7 +41,10 @@ type Prober struct {
 // NewProber returns a prober of url, an API server's /readyz. The certificate
 // must be signed by the CA in the PEM file caFile, which is read when it is
 // there and again when it changes: it is made long after the speaker starts.
-func NewProber(url, caFile string) *Prober { return &Prober{url: url, caFile: caFile} }
+func NewProber(url, caFile string) *Prober {
+	url, alone := strings.CutSuffix(url, plan.Alone)
+	return &Prober{url: url, caFile: caFile, alone: alone}
+}
 
 // answer is what came back for one request.
 type answer struct {
@@ -65,6 +72,9 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 		a = <-whole
 	}
 	timedOut := errors.Is(a.err, context.DeadlineExceeded)
+	if p.alone && (timedOut || a.err == nil && a.status != http.StatusOK) {
+		return Busy, "the API server is slow or not ready; an Elastic IP that it has stays, as no other control plane could take it"
+	}
 	switch {
 	case a.status == http.StatusOK:
 		return Ready, ""

@@ -27,6 +27,10 @@ const (
 	ServicesVersion     = 2
 )
 
+// Alone ends the HealthURL of a cluster's only control plane. It is a fragment, which no
+// request carries, because earlier speakers refuse a plan with a field that they do not know.
+const Alone = "#alone"
+
 // ToRRoutes returns the routes to every peer of every BGP neighbour, sorted and
 // without duplicates. A session must come from the address that the router was
 // told of, so each route pins it as source: without the route a server with a
@@ -158,7 +162,11 @@ func healthURL(spec cluster.Spec, d device.Device) string {
 	if !ok {
 		return "" // MemberFor has said so
 	}
-	return ServerURL(a.Prefix.Addr()) + "/readyz"
+	url := ServerURL(a.Prefix.Addr()) + "/readyz"
+	if spec.Servers.ControlPlanes == 1 {
+		url += Alone
+	}
+	return url
 }
 
 func sortedPrefixes(ps []netip.Prefix) []netip.Prefix {

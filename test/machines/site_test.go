@@ -1,0 +1,78 @@
+package machines
+
+import (
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/test/mirror"
+	"github.com/mustermetal/muster/test/visit"
+)
+
+//go:embed cluster.yaml
+var clusterFile string
+
+const userdata, recipe = "../../bin/userdata", "../../images/disk.sh"
+
+// site is the operator's directory: cluster file, lock file, and all that it pins.
+type site struct {
+	dir, key, cache, logs string
+}
+
+func newSite(t *testing.T) *site {
+	s := &site{dir: t.TempDir(), logs: os.Getenv("MUSTER_MACHINES")}
+	if s.logs == "" {
+		t.Skip("MUSTER_MACHINES is not set: make image-test runs this")
+	}
+	must(t, os.RemoveAll(s.logs))
+	t.Log("consoles, and journals of what fails, go to", s.logs)
+	var err error
+	s.cache, err = images.DefaultCache(os.Getenv("MUSTER_CACHE"))
+	must(t, err)
+	o := images.Options{Cache: s.cache, Log: os.Stderr}
+	image, err := images.Ensure(t.Context(), o)
+	must(t, err)
+	must(t, mirror.Lay(s.path("mirror/mirror.invalid"), image.Lower))
+	write(t, s.path("cluster.yaml"), strings.NewReplacer("@VERSIONS@", mirror.Versions, "@KUBERNETES@", images.KubernetesVersion).Replace(clusterFile))
+	write(t, s.path("web.yaml"), visit.Manifest("web", 0))
+	write(t, s.path("rack.secret"), base64.StdEncoding.EncodeToString([]byte(strings.Repeat("rack", 8))))
+	t.Log(run(t, userdata, "lock", "-f", s.path("cluster.yaml"), "--from", s.path("mirror"), "--images", "--registry", mirror.Registry(t, o)))
+	s.key = s.path("key")
+	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", s.key)
+	write(t, s.path("overlay/root/.ssh/authorized_keys"), run(t, "cat", s.key+".pub"))
+	return s
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
+
+func (s *site) render(t *testing.T, flags ...string) string {
+	t.Helper()
+	return run(t, append([]string{userdata, "render", "-f", s.path("cluster.yaml"), "--secret", s.path("rack.secret")}, flags...)...)
+}
+
+// bake runs the recipe. Debian's packages are kept for as long as it stays the same.
+func (s *site) bake(t *testing.T, suite, format, out string, flags ...string) {
+	t.Helper()
+	began := time.Now()
+	debian := filepath.Join(s.cache, fmt.Sprintf("disk-%s-%.6x.tar", suite, sha256.Sum256([]byte(run(t, "sh", "-c", "find ../../images/disk* -type f | sort | xargs cat")))))
+	former, _ := filepath.Glob(filepath.Join(s.cache, "disk-"+suite+"-*"))
+	for _, file := range former {
+		if file != debian {
+			must(t, os.Remove(file))
+		}
+	}
+	sizes := run(t, append([]string{
+		recipe, "--suite", suite, "--debian", debian, "--formats", format, "--lock", s.path("cluster.lock.yaml"), "--from", s.path("mirror"), "--overlay", s.path("overlay"),
+		"--unpack", // in emulation that would take most of a first boot
+		// Without the first, each look at the clock leaves the emulation.
+		"--cmdline", "tsc=reliable mitigations=off", out,
+	}, flags...)...)
+	t.Logf("%s of %s is made after %.0f s:\n%s", format, suite, time.Since(began).Seconds(), sizes)
+}

@@ -74,21 +74,25 @@ missing=$(for need in "${needs[@]}"; do command -v "${need%:*}" >/dev/null || pr
 bootstrap=$(PATH=$here:$here/../bin:$PATH command -v bootstrap) || die 69 "there is no bootstrap to bake with; make build makes it"
 cmdline="root=LABEL=muster-root ro console=tty0 console=$serial,115200${cmdline:+ $cmdline}"
 
+list=(
+	"linux-image-$arch" initramfs-tools busybox zstd "grub-efi-$arch-bin"
+	systemd-sysv systemd-timesyncd systemd-resolved dbus udev kmod netbase procps e2fsprogs
+	cloud-init cloud-guest-utils fdisk netplan.io openssh-server sudo ca-certificates curl less iputils-ping
+	iproute2 iptables nftables conntrack ethtool socat
+)
+[ "$arch" != amd64 ] || list+=(grub-pc-bin)
+
+# recipe prints what the installed packages depend on, but for Debian's archive.
+recipe() { echo "$suite ${list[*]} $packages $(find "$here/disk" -type f -print0 | sort -z | xargs -0 cat | sha256sum)"; }
+
 # install_debian writes the packages into the tar $1.
 install_debian() {
-	local list=(
-		"linux-image-$arch" initramfs-tools busybox zstd "grub-efi-$arch-bin"
-		systemd-sysv systemd-timesyncd systemd-resolved dbus udev kmod netbase procps e2fsprogs
-		cloud-init cloud-guest-utils fdisk netplan.io openssh-server sudo ca-certificates curl less iputils-ping
-		iproute2 iptables nftables conntrack ethtool socat
-	)
-	[ "$arch" != amd64 ] || list+=(grub-pc-bin)
 	say "installing Debian $suite for $arch (some minutes)"
 	# shellcheck disable=SC2016 # $1 is mmdebstrap's root
-	FILES=$here/disk mmdebstrap --quiet --mode=root --variant=minbase --format=tar --architectures="$arch" \
+	FILES=$here/disk RECIPE=$(recipe) mmdebstrap --quiet --mode=root --variant=minbase --format=tar --architectures="$arch" \
 		--components=main,non-free-firmware --include="${list[*]} $packages" \
 		--essential-hook='cp -r "$FILES/." "$1"' \
-		--customize-hook='rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/hostname"' \
+		--customize-hook='rm -f "$1"/etc/ssh/ssh_host_* "$1/etc/hostname" && echo "$RECIPE" >"$1/etc/muster-recipe"' \
 		"$suite" "$1.part"
 	mv "$1.part" "$1"
 }
@@ -120,7 +124,7 @@ make_root() {
 	say "baking"
 	mkdir "$root"
 	tar -C "$root" --numeric-owner --xattrs --xattrs-include='*' -xf "$debian"
-	[ -e "$root/usr/lib/grub/$efi" ] || die 64 "$debian is not a root for $arch that this script has made; remove it, or name another file"
+	grep -qsxF "$(recipe)" "$root/etc/muster-recipe" || die 64 "$debian was made with another --suite, --arch, --packages or release of this script; remove it, or name another file"
 	# Empty, not "uninitialized": systemd-firstboot would ask questions on the console.
 	: >"$root/etc/machine-id"
 	ln -sf ../run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
@@ -217,7 +221,6 @@ make_ipxe() {
 		# Writes disk.raw.zst to an empty disk, and boots it. Serve this directory by HTTP, and set
 		# muster-url to it, and muster-disk, before you chain here.
 		isset \${muster-url} || set muster-url http://\${next-server}
-		isset \${muster-disk} || set muster-disk /dev/sda
 		kernel \${muster-url}/vmlinuz initrd=initrd.img $cmdline BOOTIF=01-\${netX/mac:hexhyp} muster.image=\${muster-url}/disk.raw.zst muster.sha256=$(sha256sum <"$made/disk.raw.zst" | cut -d' ' -f1) muster.disk=\${muster-disk} \${muster-args}
 		initrd \${muster-url}/initrd.img
 		boot
@@ -246,7 +249,7 @@ make_root
 ! wants qcow2 || qemu-img convert -f raw -O qcow2 "$raw" "$made/disk.qcow2"
 ! wants ipxe || make_ipxe
 ! wants raw || mv "$raw" "$made/disk.raw"
-[ -z "$user_data" ] || chmod 600 "$made"/*
+[ -z "$user_data" ] || find "$made" \( -name 'disk.*' -o -name root.tar \) -exec chmod 600 {} +
 mv "$made"/* "$out"
 sizes
 say "done in $SECONDS s: $out"

@@ -21,9 +21,6 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// forKubernetes is what needs the images that kubeadm lists.
-const forKubernetes = "kubernetes"
-
 // withImages adds every container image of the cluster to a lock, and their archives, which
 // it writes into dir.
 func (l locker) withImages(ctx context.Context, spec cluster.Spec, was, lock cluster.Lock, dir string) (cluster.Lock, error) {
@@ -120,10 +117,9 @@ func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) 
 // kubernetesImages asks the pinned kubeadm, which alone knows the tags of etcd, CoreDNS and
 // pause, unless the lock file has its answer.
 func (l locker) kubernetesImages(ctx context.Context, spec cluster.Spec, was, lock cluster.Lock) (images []cluster.LockedImage, err error) {
-	k := spec.Kubernetes
-	repository := cmp.Or(k.ImageRepository, "registry.k8s.io")
-	if slices.ContainsFunc(was.Images, func(i cluster.LockedImage) bool { return i.Name == repository+"/kube-apiserver:"+k.Version }) {
-		return slices.DeleteFunc(slices.Clone(was.Images), func(i cluster.LockedImage) bool { return i.For != forKubernetes }), nil
+	one := spec.Kubernetes.APIServerImage()
+	if slices.ContainsFunc(was.Images, func(i cluster.LockedImage) bool { return i.Name == one.Name }) {
+		return slices.DeleteFunc(slices.Clone(was.Images), func(i cluster.LockedImage) bool { return i.For != one.For }), nil
 	}
 	dir, err := os.MkdirTemp("", "userdata-")
 	if err != nil {
@@ -135,14 +131,14 @@ func (l locker) kubernetesImages(ctx context.Context, spec cluster.Spec, was, lo
 		return nil, err
 	}
 	var said strings.Builder
-	cmd := exec.CommandContext(ctx, kubeadm, "config", "images", "list", "--kubernetes-version", k.Version, "--image-repository", repository)
+	cmd := exec.CommandContext(ctx, kubeadm, "config", "images", "list", "--kubernetes-version", spec.Kubernetes.Version, "--image-repository", path.Dir(one.Name))
 	cmd.Stderr = &said
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("kubeadm config images list: %w: %q", err, strings.TrimSpace(said.String()))
 	}
 	for _, image := range strings.Fields(string(out)) {
-		images = append(images, cluster.LockedImage{Name: image, For: forKubernetes})
+		images = append(images, cluster.LockedImage{Name: image, For: one.For})
 	}
 	return images, nil
 }

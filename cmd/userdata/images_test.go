@@ -136,6 +136,8 @@ func TestLockImages(t *testing.T) {
 	g.expect(0, "is up to date", "lock", "--images")
 	g.archive("arm64")
 
+	g.write("cluster.yaml", strings.Replace(g.spec, "v1.36.3}", "v1.36.3, imageRepository: example.net/k8s}", 1))
+	g.expect(cli.Data, `but not "example.net/k8s/kube-apiserver:v1.36.3"`, "check")
 	g.write("cluster.yaml", strings.Replace(g.spec, "nginx:1", "nginx", 1))
 	g.expect(cli.Data, `pins container images, but not "nginx", which web needs`, "check")
 	g.expect(cli.Failed, "web: nginx: ", "lock")

@@ -38,6 +38,11 @@ func (s Spec) ArchiveOf(images []LockedImage) Artifact {
 	return Artifact{Name: AllImages, Version: s.Kubernetes.Version, URLs: urls}
 }
 
+// APIServerImage stands for those that kubeadm lists: a lock file that has it has the others.
+func (k Kubernetes) APIServerImage() LockedImage {
+	return LockedImage{Name: or(k.ImageRepository, "registry.k8s.io") + "/kube-apiserver:" + k.Version, For: "kubernetes"}
+}
+
 // NamedImages are the container images that the cluster file itself names: all but those of
 // Kubernetes, and of add-ons that are elsewhere. They have no digests.
 func (s Spec) NamedImages() (images []LockedImage) {
@@ -92,7 +97,7 @@ func (v *validator) hasImages(lock *Lock) {
 	if lock == nil || len(lock.Images) == 0 {
 		return
 	}
-	for _, want := range v.Spec.NamedImages() {
+	for _, want := range append(v.Spec.NamedImages(), v.Spec.Kubernetes.APIServerImage()) {
 		if !slices.ContainsFunc(lock.Images, func(i LockedImage) bool { return i.Name == want.Name }) {
 			v.errorf("spec.artifacts", "run `userdata lock` and review what it changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), want.For)
 		}

@@ -24,6 +24,8 @@ const graceAnnotation = "io.kubernetes.pod.terminationGracePeriod"
 const (
 	// unknownGrace is what systemd would give.
 	unknownGrace = 90 * time.Second
+	// longestGrace leaves the pods of the system a part of the unit's time-out.
+	longestGrace = 8 * time.Minute
 	// apiServerGrace is enough for requests under way. It would wait a minute for watches.
 	apiServerGrace = 10 * time.Second
 )
@@ -49,7 +51,7 @@ func containerOf(annotations map[string]string) (container, bool) {
 	namespace, name := cri("sandbox-namespace"), cri("container-name")
 	c := container{name: namespace + "/" + cri("sandbox-name") + "/" + name, grace: unknownGrace}
 	if seconds, err := strconv.ParseUint(annotations[graceAnnotation], 10, 31); err == nil {
-		c.grace = time.Duration(seconds) * time.Second
+		c.grace = min(time.Duration(seconds)*time.Second, longestGrace)
 	}
 	if namespace == "kube-system" || namespace == "kube-flannel" {
 		c.turn = systemPods

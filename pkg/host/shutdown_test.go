@@ -30,6 +30,7 @@ func TestContainerOf(t *testing.T) {
 		want                   time.Duration
 	}{
 		{"default", "web", "300", ordinaryPods, 5 * time.Minute},
+		{"default", "web", "3600", ordinaryPods, longestGrace},
 		{"default", "web", "", ordinaryPods, unknownGrace},
 		{"default", "web", "-1", ordinaryPods, unknownGrace},
 		{"default", "etcd", "30", ordinaryPods, 30 * time.Second},

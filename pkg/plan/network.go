@@ -27,9 +27,9 @@ const (
 	ServicesVersion     = 2
 )
 
-// Alone ends the HealthURL of a cluster's only control plane. It is a fragment, which no
-// request carries, because earlier speakers refuse a plan with a field that they do not know.
-const Alone = "#alone"
+// Alone ends the HealthURL of a cluster's only control plane. It is no field, as earlier speakers
+// refuse a plan with one that they do not know. They ask this URL as it is, and so bear a slow etcd.
+const Alone = "?exclude=etcd&exclude=etcd-readiness#alone"
 
 // ToRRoutes returns the routes to every peer of every BGP neighbour, sorted and
 // without duplicates. A session must come from the address that the router was

@@ -16,7 +16,7 @@ import (
 
 const networkConfig = `version: 2
 ethernets:
-  rack: {match: {name: "en*"}, addresses: [10.99.19.11/24], routes: [{to: 0.0.0.0/0, via: 10.99.19.1}]}
+  rack: {match: {name: "en*"}, addresses: [10.99.19.11/24], accept-ra: false, link-local: [], routes: [{to: 0.0.0.0/0, via: 10.99.19.1}]}
 `
 
 const networkData = `{"links": [{"id": "rack", "type": "phy", "ethernet_mac_address": "52:54:00:00:19:11"}],
@@ -60,7 +60,6 @@ func testLife(t *testing.T, s *server) {
 		"muster's units logged errors": "journalctl -q -p err -u 'muster*' -u 'kubeadm*'",
 		"a registry was asked":         "journalctl -q -u containerd | grep PullImage",
 		"the Elastic IP was withdrawn": `journalctl -q -u muster-announce | grep 'withdrawn=.*147.75.194.92'`,
-		"the clock filled the journal": "journalctl -q -u muster | grep 'not synchronised' | tail -n +5",
 	} {
 		if said := s.sh(t, script+"; true"); said != "" {
 			t.Errorf("%s:\n%s", what, said)

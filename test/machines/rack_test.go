@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -73,9 +74,14 @@ func (r *rack) start(t *testing.T, log string, argv ...string) process {
 	argv = machine.InNetns(r.netns, argv...)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
-	ended := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(ended) }() // the log says how
+	started, ended := make(chan error), make(chan struct{})
+	go func() {
+		runtime.LockOSThread() // the signal comes when this thread ends
+		defer close(ended)
+		started <- cmd.Start()
+		_ = cmd.Wait() // the log says how
+	}()
+	must(t, <-started)
 	p := process{cmd.Process, ended}
 	t.Cleanup(p.kill)
 	return p

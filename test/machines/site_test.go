@@ -47,6 +47,7 @@ func newSite(t *testing.T) *site {
 	s.key = s.path("key")
 	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", s.key)
 	write(t, s.path("overlay/root/.ssh/authorized_keys"), run(t, "cat", s.key+".pub"))
+	write(t, s.path("overlay/etc/cloud/cloud.cfg.d/99-emulation.cfg"), "ssh_genkeytypes: [ed25519] # RSA takes half a minute\n")
 	return s
 }
 

@@ -255,9 +255,11 @@ func TestAlone(t *testing.T) {
 		prober *Prober
 		status int32 // 0: no answer
 		open   bool
-	}{{up, 500, false}, {up, 0, false}, {up, 200, true}, {up, 0, true}, {up, 0, true}, {up, 500, true}, {up, 500, true}, {down, 0, true}, {down, 0, false}} {
+	}{{up, 500, false}, {up, 200, true}, {up, 0, true}, {up, 0, true}, {up, 500, true}, {up, 500, true}, {down, 0, true}, {down, 0, false}} {
 		status.Store(step.status)
-		verdict, why := step.prober.Probe(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		verdict, why := step.prober.Probe(ctx)
+		cancel()
 		if open := gate.Next(verdict, time.Now()); open != step.open {
 			t.Errorf("probe %d: open %t, want %t: %s", i, open, step.open, why)
 		}

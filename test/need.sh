@@ -57,8 +57,7 @@ git                       git                    the release names its commit"
 emulation="$dist
 qemu-aarch64-static       qemu-user-static       runs the agent for arm64"
 machines="$e2e
-qemu-system-x86_64        qemu-system-x86        the machines
-/usr/share/ovmf/OVMF.fd   ovmf                   their UEFI
+/usr/share/ovmf/OVMF.fd   ovmf                   the machines' UEFI
 qemu-img                  qemu-utils             their disks
 sfdisk                    fdisk                  their disks
 mkfs.vfat                 dosfstools             their disks

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -109,12 +110,12 @@ func (s *server) on(t *testing.T) {
 	t.Helper()
 	tap := fmt.Sprint("tap", s.board)
 	run(t, machine.InNetns(s.netns, "sh", "-ec", fmt.Sprintf("ip link show %[1]s || ip tuntap add %[1]s mode tap; ip link set %[1]s up master rack", tap))...)
-	s.power = s.start(t, s.name+".console", append([]string{
+	s.power = s.start(t, s.name+".console", slices.Concat(s.qemu, []string{
 		// With more features than Nehalem's, emulation is slower.
-		"qemu-system-x86_64", "-machine", "q35", "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand,+fsgsbase", "-smp", "2", "-m", "4096",
+		"-machine", "q35", "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand,+fsgsbase", "-smp", "2", "-m", "4096",
 		"-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio", "-uuid", fmt.Sprintf("4c4c4544-0042-3510-8052-b4c04f4d31%d", s.board),
 		"-netdev", "tap,id=rack,script=no,downscript=no,ifname=" + tap, "-device", "virtio-net-pci,netdev=rack,bootindex=2,mac=" + mac(s.board), "-device", "virtio-rng-pci",
-	}, s.more...)...)
+	}, s.more)...)
 	t.Cleanup(func() {
 		if t.Failed() && s.power.Signal(syscall.Signal(0)) == nil {
 			said, _ := s.ask(context.WithoutCancel(t.Context()), "bootstrap status; crictl ps -a; journalctl -o short-monotonic; true")

@@ -24,6 +24,7 @@ const userdata, recipe = "../../bin/userdata", "../../images/disk.sh"
 // site is the operator's directory: cluster file, lock file, and all that it pins.
 type site struct {
 	dir, key, cache, logs string
+	qemu                  []string // the command
 }
 
 func newSite(t *testing.T) *site {
@@ -39,6 +40,7 @@ func newSite(t *testing.T) *site {
 	o := images.Options{Cache: s.cache, Log: os.Stderr}
 	image, err := images.Ensure(t.Context(), o)
 	must(t, err)
+	s.qemu = unpackQEMU(t, filepath.Join(s.cache, "qemu-trixie"))
 	must(t, mirror.Lay(s.path("mirror/mirror.invalid"), image.Lower))
 	write(t, s.path("cluster.yaml"), strings.NewReplacer("@VERSIONS@", mirror.Versions, "@KUBERNETES@", images.KubernetesVersion).Replace(clusterFile))
 	write(t, s.path("web.yaml"), visit.Manifest("web", 0))
@@ -49,6 +51,18 @@ func newSite(t *testing.T) *site {
 	write(t, s.path("overlay/root/.ssh/authorized_keys"), run(t, "cat", s.key+".pub"))
 	write(t, s.path("overlay/etc/cloud/cloud.cfg.d/99-emulation.cfg"), "ssh_genkeytypes: [ed25519] # RSA takes half a minute\n")
 	return s
+}
+
+// unpackQEMU returns the command for that of Debian 13. Debian 12's spends a sixth of its time
+// looking for code that it has translated.
+func unpackQEMU(t *testing.T, dir string) []string {
+	if _, err := os.Stat(dir); err != nil {
+		must(t, os.RemoveAll(dir+".part"))
+		run(t, "mmdebstrap", "--quiet", "--mode=root", "--variant=extract", "--format=directory", "--include=qemu-system-x86", "trixie", dir+".part")
+		must(t, os.Rename(dir+".part", dir))
+	}
+	libraries := dir + "/usr/lib/x86_64-linux-gnu"
+	return []string{libraries + "/ld-linux-x86-64.so.2", "--library-path", libraries, dir + "/usr/bin/qemu-system-x86_64", "-L", dir + "/usr/share/qemu", "-L", dir + "/usr/share/seabios"}
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }

@@ -108,9 +108,9 @@ check-arm64: go ## build the agent for arm64, and run some of its commands in em
 	images/dist.sh --agent arm64 bin
 	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 $(PURE) go test -count=1 -v -run '^TestArm64$$' ./test
 
-image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (half an hour; RUN=TestMachines/trixie: one Debian)
+image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (an hour or more; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
 	test/need.sh machines
-	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 90m -run '$(RUN)' ./test/machines
+	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(RUN)' ./test/machines
 
 fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (8 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e

@@ -14,7 +14,6 @@ spec:
   servers: {expect: 1, controlPlanes: 1, workloads: all}
   time: {require: peers}
   discovery: [{static: [10.99.19.11]}]
-  artifacts: {mirrors: ["http://mirror.invalid"], architectures: [amd64], versions: @VERSIONS@}
   kubernetes:
     version: @KUBERNETES@
     endpoint: 147.75.194.92:6443

@@ -4,7 +4,6 @@ package machines
 
 import (
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -25,6 +24,7 @@ const networkData = `{"links": [{"id": "rack", "type": "phy", "ethernet_mac_addr
 
 func TestMachines(t *testing.T) {
 	site := newSite(t)
+	site.pin(t)
 	userData := site.render(t)
 	t.Run("bookworm", func(t *testing.T) { // raw, BIOS, NoCloud
 		r := newRack(t, site, "bookworm")
@@ -122,12 +122,7 @@ func testClone(t *testing.T, used *server) {
 // user-data that is baked in.
 func testSecond(t *testing.T, first *server) {
 	ca := regexp.MustCompile(`sha256:[0-9a-f]{64}`).FindString(first.sh(t, "bootstrap status -o json | grep -i caHash"))
-	tree, empty := filepath.Join(t.TempDir(), "tree"), filepath.Join(t.TempDir(), "disk.raw")
-	first.render(t, "--join", "--ca", ca, "--format", "dir", "--output-dir", tree)
-	first.bake(t, "trixie", "ipxe", first.dir, "--user-data", tree)
-	write(t, first.dir+"/rack.ipxe", "#!ipxe\nset muster-url http://"+router+"\nset muster-disk /dev/vda\nsanboot --no-describe --drive 0x80 || chain ${muster-url}/boot.ipxe\n")
-	run(t, "truncate", "-s", "20G", empty)
-	second := &server{rack: first.rack, name: "second", host: 12, board: 12, more: disk(empty, "raw")}
+	second, _ := netboot(t, first.rack, "--join", "--ca", ca)
 	second.on(t)
 	second.serves(t, "iPXE")
 	t.Log(first.sh(t, "bootstrap status"))

@@ -161,8 +161,8 @@ func until(t *testing.T, what string, try func() error) {
 	began, look := time.Now(), time.NewTicker(5*time.Second)
 	defer look.Stop()
 	for err := try(); err != nil; err = try() {
-		if time.Since(began) > 15*time.Minute {
-			t.Fatalf("not after 15 minutes: %s: %v", what, err)
+		if time.Since(began) > 20*time.Minute {
+			t.Fatalf("not after 20 minutes: %s: %v", what, err)
 		}
 		<-look.C
 	}

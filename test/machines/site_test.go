@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,7 @@ const userdata, recipe = "../../bin/userdata", "../../images/disk.sh"
 type site struct {
 	dir, key, cache, logs string
 	qemu                  []string // the command
+	pinned                []string // flags of the recipe
 }
 
 func newSite(t *testing.T) *site {
@@ -32,25 +34,34 @@ func newSite(t *testing.T) *site {
 	if s.logs == "" {
 		t.Skip("MUSTER_MACHINES is not set: make image-test runs this")
 	}
+	s.logs = filepath.Join(s.logs, t.Name())
 	must(t, os.RemoveAll(s.logs))
 	t.Log("consoles, and journals of what fails, go to", s.logs)
 	var err error
 	s.cache, err = images.DefaultCache(os.Getenv("MUSTER_CACHE"))
 	must(t, err)
-	o := images.Options{Cache: s.cache, Log: os.Stderr}
-	image, err := images.Ensure(t.Context(), o)
-	must(t, err)
 	s.qemu = unpackQEMU(t, filepath.Join(s.cache, "qemu-trixie"))
-	must(t, mirror.Lay(s.path("mirror/mirror.invalid"), image.Lower))
-	write(t, s.path("cluster.yaml"), strings.NewReplacer("@VERSIONS@", mirror.Versions, "@KUBERNETES@", images.KubernetesVersion).Replace(clusterFile))
+	write(t, s.path("cluster.yaml"), strings.ReplaceAll(clusterFile, "@KUBERNETES@", images.KubernetesVersion))
 	write(t, s.path("web.yaml"), visit.Manifest("web", 0))
 	write(t, s.path("rack.secret"), base64.StdEncoding.EncodeToString([]byte(strings.Repeat("rack", 8))))
-	t.Log(run(t, userdata, "lock", "-f", s.path("cluster.yaml"), "--from", s.path("mirror"), "--images", "--registry", mirror.Registry(t, o)))
 	s.key = s.path("key")
 	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", s.key)
 	write(t, s.path("overlay/root/.ssh/authorized_keys"), run(t, "cat", s.key+".pub"))
 	write(t, s.path("overlay/etc/cloud/cloud.cfg.d/99-emulation.cfg"), "ssh_genkeytypes: [ed25519] # RSA takes half a minute\n")
 	return s
+}
+
+// pin locks Kubernetes and all images, for the disks that are made from then on.
+func (s *site) pin(t *testing.T) {
+	o := images.Options{Cache: s.cache, Log: os.Stderr}
+	image, err := images.Ensure(t.Context(), o)
+	must(t, err)
+	must(t, mirror.Lay(s.path("mirror/mirror.invalid"), image.Lower))
+	file := s.path("cluster.yaml")
+	write(t, file, run(t, "cat", file)+`  artifacts: {mirrors: ["http://mirror.invalid"], architectures: [amd64], versions: `+mirror.Versions+"}\n")
+	t.Log(run(t, userdata, "lock", "-f", file, "--from", s.path("mirror"), "--images", "--registry", mirror.Registry(t, o)))
+	// Without --unpack a first boot takes ten minutes more in emulation.
+	s.pinned = []string{"--lock", s.path("cluster.lock.yaml"), "--from", s.path("mirror"), "--unpack"}
 }
 
 // unpackQEMU returns the command for that of Debian 13. Debian 12's spends a sixth of its time
@@ -83,11 +94,10 @@ func (s *site) bake(t *testing.T, suite, format, out string, flags ...string) {
 			must(t, os.Remove(file))
 		}
 	}
-	sizes := run(t, append([]string{
-		recipe, "--suite", suite, "--debian", debian, "--formats", format, "--lock", s.path("cluster.lock.yaml"), "--from", s.path("mirror"), "--overlay", s.path("overlay"),
-		"--unpack", // in emulation that would take most of a first boot
+	sizes := run(t, slices.Concat([]string{
+		recipe, "--suite", suite, "--debian", debian, "--formats", format, "--overlay", s.path("overlay"),
 		// Without the first, each look at the clock leaves the emulation.
 		"--cmdline", "tsc=reliable mitigations=off", out,
-	}, flags...)...)
+	}, s.pinned, flags)...)
 	t.Logf("%s of %s is made after %.0f s:\n%s", format, suite, time.Since(began).Seconds(), sizes)
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -69,9 +70,14 @@ func (b *builder) importArchives(ctx context.Context, bin string, archives []str
 	if err := waitSocket(ctx, socket, exited); err != nil {
 		return err
 	}
-	files, err := archivesIn(archives)
-	if err != nil {
-		return err
+	var files []string
+	for _, dir := range archives {
+		found, err := filepath.Glob(filepath.Join(dir, "*.tar"))
+		if err != nil || len(found) == 0 {
+			return errors.Join(err, fmt.Errorf("%s holds no archive", dir))
+		}
+		slices.Sort(found)
+		files = append(files, found...)
 	}
 	ctr := func(name string, args ...string) error {
 		return b.cache.runCommand(name, exec.CommandContext(ctx, filepath.Join(bin, "ctr"), append([]string{"--address", socket, "--namespace", "k8s.io"}, args...)...))
@@ -86,17 +92,6 @@ func (b *builder) importArchives(ctx context.Context, bin string, archives []str
 	}
 	// Says so when an image's content or snapshot is incomplete.
 	return ctr("import-check", "images", "check")
-}
-
-func archivesIn(dirs []string) (files []string, err error) {
-	for _, dir := range dirs {
-		found, err := filepath.Glob(filepath.Join(dir, "*.tar")) // sorted
-		if err != nil || len(found) == 0 {
-			return nil, errors.Join(err, fmt.Errorf("%s holds no archive", dir))
-		}
-		files = append(files, found...)
-	}
-	return files, nil
 }
 
 func waitSocket(ctx context.Context, socket string, exited <-chan error) error {

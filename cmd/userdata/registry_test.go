@@ -44,20 +44,6 @@ func imageRegistry(t *testing.T, image string, arches ...string) (source, v1.Ima
 	}
 	from := newSource("")
 	from.http.Transport = redirected{at}
-	list := randomImage(t, arches...)
-	ref, err := name.ParseReference(image)
-	if err == nil {
-		err = remote.WriteIndex(ref, list, remote.WithTransport(from.http.Transport))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return from, list
-}
-
-// randomImage has one layer for each architecture.
-func randomImage(t *testing.T, arches ...string) v1.ImageIndex {
-	t.Helper()
 	list := v1.ImageIndex(empty.Index)
 	for _, arch := range arches {
 		one, err := random.Image(10, 1)
@@ -66,7 +52,14 @@ func randomImage(t *testing.T, arches ...string) v1.ImageIndex {
 		}
 		list = mutate.AppendManifests(list, mutate.IndexAddendum{Add: one, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
 	}
-	return list
+	ref, err := name.ParseReference(image)
+	if err == nil {
+		err = remote.WriteIndex(ref, list, remote.WithTransport(from.http.Transport))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return from, list
 }
 
 // flannelArtifact is what the lock file of a cluster with flannel wants of its daemon.

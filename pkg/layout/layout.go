@@ -94,7 +94,6 @@ const (
 	UnitAgent          = "muster.service"
 	UnitDirectory      = "muster-directory.service"
 	UnitRoutes         = "muster-routes.service"
-	UnitPods           = "muster-pods.service"
 	UnitUpgrade        = "muster-upgrade.service"
 	UnitDrive          = "muster-drive.service"
 	UnitTPM            = "muster-tpm.service"

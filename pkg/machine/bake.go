@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"path"
 	"path/filepath"
 	"time"
 
@@ -25,9 +24,7 @@ type Pinned struct {
 	Pins  []cluster.Pin
 	Agent string // the binary that is laid in
 	From  string // a directory in place of the URLs
-	// Beside is the directory of the lock file, where userdata lock writes the archive of images.
-	Beside string
-	Log    *slog.Logger
+	Log   *slog.Logger
 }
 
 // Fetch gets them into a directory.
@@ -45,13 +42,6 @@ func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err
 			if pin.URLs, err = below(p.From, pin.URLs); err != nil {
 				return nil, err
 			}
-		}
-		if pin.Name == cluster.AllImages {
-			file, err := filepath.Abs(filepath.Join(p.Beside, path.Base(pin.URLs[0])))
-			if err != nil {
-				return nil, err
-			}
-			pin.URLs = append([]string{(&url.URL{Scheme: "file", Path: file}).String()}, pin.URLs...)
 		}
 		pins, sums = append(pins, pin), append(sums, digest.SHA256)
 	}

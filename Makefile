@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
+.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages check-arm64 image-test e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -37,7 +37,7 @@ build: go sysroot ## build bin/userdata and bin/bootstrap
 install: ## install both programs, manual pages and completions that make build made: PREFIX=/usr/local DESTDIR=
 	DESTDIR="$(DESTDIR)" PREFIX="$(or $(PREFIX),/usr/local)" images/install.sh bin
 
-dist: go ## build a release into dist/, with checksums (CHECK=1: twice, and compare)
+dist: go ## build a release into dist/, with packages and checksums (CHECK=1: twice, and compare)
 	test/need.sh dist
 	images/dist.sh $(if $(CHECK),--check) dist
 
@@ -102,6 +102,15 @@ e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1:
 check-pages: go ## look at the report in Chromium, keep the pictures in bin/pages, and check the metrics with promtool
 	test/need.sh pages
 	MUSTER_PAGES=$(CURDIR)/bin/pages $(PURE) go test -count=1 ./pkg/report ./pkg/metrics
+
+check-arm64: go ## build the agent for arm64, and run some of its commands in emulation (cold: 3 minutes)
+	test/need.sh emulation
+	images/dist.sh --agent arm64 bin
+	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 $(PURE) go test -count=1 -v -run '^TestArm64$$' ./test
+
+image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (an hour or more; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
+	test/need.sh machines
+	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(RUN)' ./test/machines
 
 fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (8 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e

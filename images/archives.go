@@ -106,9 +106,9 @@ func debianPrograms(root, arch string, programs ...string) ([]oci.File, error) {
 	return files, nil
 }
 
-// proxyTools are the packet filter programs that kube-proxy runs.
-func proxyTools(root, arch string) ([]oci.File, error) {
-	files, err := debianPrograms(root, arch, "usr/sbin/xtables-nft-multi", "usr/sbin/nft", "usr/sbin/conntrack", "usr/sbin/ipset")
+// proxyTools are the packet filter programs that kube-proxy runs, and more programs.
+func proxyTools(root, arch string, more ...string) ([]oci.File, error) {
+	files, err := debianPrograms(root, arch, append([]string{"usr/sbin/xtables-nft-multi", "usr/sbin/nft", "usr/sbin/conntrack", "usr/sbin/ipset"}, more...)...)
 	if err != nil {
 		return nil, err
 	}

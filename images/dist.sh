@@ -1,11 +1,12 @@
 #!/bin/bash
 # Builds what a release holds: the agent for the servers' architectures, the
-# generator for people's machines, and their checksums in one list, from which
+# generator for people's machines, packages of both, and their checksums in one list, from which
 # `userdata lock` pins the agent.
 #
 #   images/dist.sh DIR            build into DIR
 #   images/dist.sh --check DIR    build the same commit again, in another directory
 #                                 and from an empty cache, and compare: 10 minutes
+#   images/dist.sh --agent ARCH DIR   build one agent alone
 #
 # The bytes depend on the commit, on the version of Go and on the sysroot, and on
 # nothing else of this machine. It needs root for a new sysroot.
@@ -53,6 +54,8 @@ build() {
 		generator darwin "$arch" "$out"
 	done
 	generator windows amd64 "$out"
+	say "the packages"
+	images/package.sh "$out" amd64 arm64
 	(cd "$out" && sha256sum -- * >.sums && mv .sums SHA256SUMS)
 }
 
@@ -83,6 +86,11 @@ case "${1:-}" in
 	out=$(realpath -m "$2")
 	build "$out"
 	check "$out"
+	;;
+--agent)
+	[ $# = 3 ] || { say "usage: images/dist.sh --agent ARCH DIR"; exit 64; }
+	agent "$2" "$(realpath -m "$3")"
+	exit
 	;;
 -* | "")
 	sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0" >&2

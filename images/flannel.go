@@ -38,7 +38,7 @@ func (b *builder) flannel(ctx context.Context, debian string) (string, error) {
 		return "", err
 	}
 	daemon, plugin := cluster.FlannelImages()
-	k := key("1", runtime.Version(), b.arch, filepath.Base(debian), fmt.Sprint(flannelDaemon, flannelPlugin, flannelWithout, daemon, plugin), sources)
+	k := key("2", runtime.Version(), b.arch, filepath.Base(debian), fmt.Sprint(flannelDaemon, flannelPlugin, flannelWithout, daemon, plugin), sources)
 	return b.cache.product(ctx, "flannel", k, func(ctx context.Context, dir string) error {
 		bin, source := filepath.Join(dir, "bin"), filepath.Join(dir, "source")
 		modfile, err := b.flannelSource(ctx, source)
@@ -96,7 +96,7 @@ func (b *builder) flannelSource(ctx context.Context, dir string) (modfile string
 
 // flannelImages are laid out as the published ones, as far as muster's manifest asks.
 func (b *builder) flannelImages(bin, root string) ([]oci.Image, error) {
-	filters, err := proxyTools(root, b.arch)
+	filters, err := proxyTools(root, b.arch, "usr/bin/dash", "usr/bin/sleep")
 	if err != nil {
 		return nil, fmt.Errorf("collecting the tools of flannel from Debian: %w", err)
 	}
@@ -104,6 +104,7 @@ func (b *builder) flannelImages(bin, root string) ([]oci.Image, error) {
 	if err != nil {
 		return nil, fmt.Errorf("collecting cp from Debian: %w", err)
 	}
+	filters = append(filters, oci.File{Path: "usr/bin/sh", Link: "dash"})
 	for _, name := range []string{"flanneld", "install-conf"} {
 		filters = append(filters, oci.File{Path: path.Join("opt/bin", name), Source: filepath.Join(bin, name), Mode: 0o755})
 	}

@@ -69,19 +69,11 @@ func Ensure(ctx context.Context, o Options) (Image, error) {
 	if err != nil {
 		return Image{}, err
 	}
-	archives, err := b.archives(ctx, components, debian)
+	archives, err := b.allArchives(ctx, components, debian)
 	if err != nil {
 		return Image{}, err
 	}
-	web, err := b.web(ctx)
-	if err != nil {
-		return Image{}, err
-	}
-	flannel, err := b.flannel(ctx, debian)
-	if err != nil {
-		return Image{}, err
-	}
-	server, err := b.server(ctx, components, debian, archives, web, flannel)
+	server, err := b.server(ctx, components, debian, archives...)
 	if err != nil {
 		return Image{}, err
 	}
@@ -90,6 +82,41 @@ func Ensure(ctx context.Context, o Options) (Image, error) {
 		Containerd: filepath.Join(server, "containerd"),
 	}
 	return b.bakeOver(ctx, o, image)
+}
+
+// Archives are the files of the container images in that store.
+func Archives(ctx context.Context, o Options) ([]string, error) {
+	b, err := newBuilder(o)
+	if err != nil {
+		return nil, err
+	}
+	debian, err := b.debian(ctx)
+	if err != nil {
+		return nil, err
+	}
+	components, err := b.components(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := b.allArchives(ctx, components, debian)
+	if err != nil {
+		return nil, err
+	}
+	return archivesIn(dirs)
+}
+
+// allArchives are the directories that have them.
+func (b *builder) allArchives(ctx context.Context, components, debian string) ([]string, error) {
+	kubernetes, err := b.archives(ctx, components, debian)
+	if err != nil {
+		return nil, err
+	}
+	web, err := b.web(ctx)
+	if err != nil {
+		return nil, err
+	}
+	flannel, err := b.flannel(ctx, debian)
+	return []string{kubernetes, web, flannel}, err
 }
 
 // bakeOver bakes what the options name over an image.

@@ -29,7 +29,7 @@ bootstrap_manual() {
 	printf '.TH BOOTSTRAP 8 2026-11-26 muster "muster manual"\n.SH NAME\nbootstrap \\- turn servers into members of their Kubernetes cluster\n.SH DESCRIPTION\n'
 	literal "$bin/bootstrap"
 	local command
-	for command in $("$bin/bootstrap" --help | sed -n 's/^  \([a-z]\{1,\}\)  *[a-z].*/\1/p' | grep -vx bootstrap); do
+	for command in $("$bin/bootstrap" --help | sed -n 's/^  \([a-z-]\{1,\}\)  *[a-z].*/\1/p' | grep -vx bootstrap); do
 		printf '.SH bootstrap %s\n' "$command"
 		literal "$bin/bootstrap" "$command"
 	done
@@ -48,7 +48,7 @@ for program in userdata bootstrap; do
 	"$bin/$program" completion zsh | lay "share/zsh/site-functions/_$program"
 	"$bin/$program" completion fish | lay "share/fish/vendor_completions.d/$program.fish"
 done
-for page in README.md LICENSE docs/*.md docs/cookbook/*.md docs/*.json; do
+for page in README.md LICENSE docs/*.md docs/*/* docs/*.json; do
 	[ ! -e "$page" ] || lay "share/doc/muster/$page" <"$page"
 done
 say "userdata and bootstrap are in $to/bin"

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -70,14 +69,9 @@ func (b *builder) importArchives(ctx context.Context, bin string, archives []str
 	if err := waitSocket(ctx, socket, exited); err != nil {
 		return err
 	}
-	var files []string
-	for _, dir := range archives {
-		found, err := filepath.Glob(filepath.Join(dir, "*.tar"))
-		if err != nil || len(found) == 0 {
-			return errors.Join(err, fmt.Errorf("%s holds no archive", dir))
-		}
-		slices.Sort(found)
-		files = append(files, found...)
+	files, err := archivesIn(archives)
+	if err != nil {
+		return err
 	}
 	ctr := func(name string, args ...string) error {
 		return b.cache.runCommand(name, exec.CommandContext(ctx, filepath.Join(bin, "ctr"), append([]string{"--address", socket, "--namespace", "k8s.io"}, args...)...))
@@ -92,6 +86,17 @@ func (b *builder) importArchives(ctx context.Context, bin string, archives []str
 	}
 	// Says so when an image's content or snapshot is incomplete.
 	return ctr("import-check", "images", "check")
+}
+
+func archivesIn(dirs []string) (files []string, err error) {
+	for _, dir := range dirs {
+		found, err := filepath.Glob(filepath.Join(dir, "*.tar")) // sorted
+		if err != nil || len(found) == 0 {
+			return nil, errors.Join(err, fmt.Errorf("%s holds no archive", dir))
+		}
+		files = append(files, found...)
+	}
+	return files, nil
 }
 
 func waitSocket(ctx context.Context, socket string, exited <-chan error) error {

@@ -91,3 +91,36 @@ func TestInstallWithoutPrograms(t *testing.T) {
 		t.Errorf("%v, %v", entries, err)
 	}
 }
+
+// TestGoInstall: without the Makefile's flags the agent ends with what to do.
+func TestGoInstall(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "go", "install", "../cmd/bootstrap")
+	cmd.Env = append(os.Environ(), "GOFLAGS=", "GOBIN="+t.TempDir())
+	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "run make build") || strings.Contains(string(out), "dqlite.h") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestScripts(t *testing.T) {
+	if _, err := exec.LookPath("shellcheck"); err != nil {
+		t.Skip("shellcheck is missing; make test installs it")
+	}
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", "find ../images/disk* ../images/package.sh -type f -perm -100 -exec shellcheck {} +").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// TestDiskRefuses: what is wrong with the command line is said before anything is made.
+func TestDiskRefuses(t *testing.T) {
+	out := filepath.Join(t.TempDir(), "out")
+	for args, says := range map[string]string{
+		"--formats iso": "expected some of raw,qcow2,tar,ipxe", "--suite sid": "expected bookworm or trixie", "--arch riscv64": "expected amd64 or arm64",
+		"--lock /nowhere": "/nowhere does not exist", "--lock": "needs a value", "--size 1": "no flag --size", "other": "two directories",
+	} {
+		cmd := exec.CommandContext(t.Context(), "../images/disk.sh", append([]string{out}, strings.Fields(args)...)...)
+		said, _ := cmd.CombinedOutput()
+		if _, err := os.Stat(out); cmd.ProcessState.ExitCode() != 64 || !strings.Contains(string(said), says) || err == nil {
+			t.Errorf("%s: exit code %d, expected 64, no directory, and %q: %s", args, cmd.ProcessState.ExitCode(), says, said)
+		}
+	}
+}

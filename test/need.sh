@@ -2,7 +2,7 @@
 # Installs the Debian packages that a make target lacks, and says which and why.
 # It looks for the commands themselves, so a machine that has them is not touched.
 #
-#   test/need.sh build|test|e2e|pages|dist
+#   test/need.sh build|test|e2e|pages|dist|emulation|machines
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin
@@ -54,10 +54,22 @@ esac
 dist="$build
 $compiler gcc-$cross-linux-gnu links the agent for the other architecture
 git                       git                    the release names its commit"
+emulation="$dist
+qemu-aarch64-static       qemu-user-static       runs the agent for arm64"
+machines="$e2e
+/usr/share/ovmf/OVMF.fd   ovmf                   the machines' UEFI
+qemu-img                  qemu-utils             their disks
+sfdisk                    fdisk                  their disks
+mkfs.vfat                 dosfstools             their disks
+mcopy                     mtools                 their disks
+zstd                      zstd                   their disks
+xorriso                   xorriso                their config drives
+dnsmasq                   dnsmasq-base           one boots from the network
+ssh                       openssh-client         tests log in"
 
 case ${1:-} in
-build | test | e2e | pages | dist) table=${!1} ;;
-*) echo "usage: test/need.sh build|test|e2e|pages|dist" >&2; exit 64 ;;
+build | test | e2e | pages | dist | emulation | machines) table=${!1} ;;
+*) echo "usage: test/need.sh build|test|e2e|pages|dist|emulation|machines" >&2; exit 64 ;;
 esac
 
 packages=()

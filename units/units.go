@@ -32,8 +32,8 @@ func For(move func(text string) string) map[string][]byte {
 	return out
 }
 
-// Pods is the drop-in for the scopes of containers, which orders their end after that
-// of the speaker (layout.PodScopes).
+// Pods is the drop-in for the scopes of containers, which orders their end at a
+// shutdown (layout.PodScopes).
 //
 //go:embed pods.conf
 var Pods []byte

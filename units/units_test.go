@@ -53,7 +53,7 @@ func TestOtherPrefix(t *testing.T) {
 func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 	have := all(t)
 	want := []string{
-		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
+		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
 	}
@@ -102,6 +102,7 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitAgent, "RequiresMountsFor=" + layout.State + " " + layout.EtcdData},
 		{layout.UnitDirectory, "ExecStart=" + p.Agent() + " directory"},
 		{layout.UnitAnnounce, "ExecStart=" + p.Agent() + " announce --config " + layout.AnnouncePlan},
+		{layout.UnitPods, "ExecStop=-" + p.Agent() + " end-pods"},
 		{layout.UnitRoutes, "ExecStart=" + p.Agent() + " net routes"},
 		{layout.UnitUpgrade, "ExecStart=" + p.FormerAgent() + " upgrade"},
 		{layout.UnitUpgrade, "ConditionPathExists=" + layout.Upgrade},
@@ -168,7 +169,7 @@ func root(t *testing.T) string {
 	must(os.Symlink("usr/lib", filepath.Join(dir, "lib")))
 	must(os.Symlink("usr/bin", filepath.Join(dir, "bin")))
 	must(os.CopyFS(filepath.Join(dir, "usr/lib/systemd/system"), os.DirFS("/usr/lib/systemd/system")))
-	for _, p := range []string{layout.Local.Fetch(), layout.Local.Agent(), layout.Local.FormerAgent(), layout.Local.Bin() + "/kubeadm", layout.Local.Bin() + "/ctr", layout.Local.Bin() + "/kubelet", layout.Local.Bin() + "/containerd", "/usr/bin/systemctl", "/usr/bin/env", "/usr/bin/rm", "/bin/mkdir", "/bin/sh"} {
+	for _, p := range []string{layout.Local.Fetch(), layout.Local.Agent(), layout.Local.FormerAgent(), layout.Local.Bin() + "/kubeadm", layout.Local.Bin() + "/ctr", layout.Local.Bin() + "/kubelet", layout.Local.Bin() + "/containerd", "/usr/bin/systemctl", "/usr/bin/env", "/usr/bin/rm", "/bin/true", "/bin/mkdir", "/bin/sh"} {
 		must(os.MkdirAll(filepath.Join(dir, filepath.Dir(p)), 0o755))
 		must(os.WriteFile(filepath.Join(dir, p), []byte("#!/bin/sh\n"), 0o755))
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/mustermetal/muster/pkg/bake"
@@ -24,12 +25,14 @@ that is baked in too: the image then belongs to one cluster, and contains its se
 
 Usage: bootstrap bake --root DIR [--artifacts DIR] [--lock FILE [--from DIR]] [--user-data DIR]
        [--agent FILE] [--prefix DIR] [--clean] [--force]
+       bootstrap bake --root DIR --verify [--lock FILE] [--prefix DIR]
 
 Examples:
   bootstrap bake --root /mnt/image --artifacts ./artifacts
   bootstrap bake --root /mnt/image --clean     # and remove what a first boot recreates
   bootstrap bake --root /mnt/image --lock cluster.lock.yaml               # from the mirrors
   bootstrap bake --root /mnt/image --lock cluster.lock.yaml --from mirror # from a directory
+  bootstrap bake --root /mnt/image --lock cluster.lock.yaml --verify      # only look
   userdata render --format dir --output-dir tree && bootstrap bake --root /mnt/image --user-data tree
 
 The directory of --artifacts contains kubeadm, kubelet, kubectl, containerd, ctr,
@@ -40,20 +43,25 @@ With --lock, the files that the lock file pins are verified and stored unchanged
 PREFIX/share/muster/artifacts. Servers whose user-data has the same pins install them from
 there and need no mirror. Files that are there already are not downloaded again; files that
 are no longer pinned are removed. --from reads a directory with the layout of userdata lock
---from.
+--from. The archive of userdata lock --images is found beside the lock file.
+
+With --verify nothing is written. It lists each identity that remains, and each file that
+is missing, damaged or not pinned by the lock file.
 
 Binaries are installed below /usr/local, or below /opt with --prefix, for images whose /usr
 is read-only, such as Flatcar's. The user-data must have the same prefix: userdata render
 has --prefix too, and uses /opt for ignition by default.
 
 Exit codes: 0 done or nothing to do, 1 failed, 64 wrong command line, 65 the image has a
-server's identity and nothing was written, or the lock file is wrong or pins another agent.
+server's identity and nothing was written, or the lock file is wrong or pins another agent,
+or --verify found something.
 `
 
 // bakeOptions are the flags of the command.
 type bakeOptions struct {
 	bake.Options
 	prefix, lock, from string
+	verify             bool
 }
 
 // bakeCommand prints each path that it changed on stdout; a second run says
@@ -72,6 +80,7 @@ var bakeCommand = cli.Command{
 		set.StringVar(&o.Agent, "agent", "", "the bootstrap `binary` to install (default: this one)")
 		set.BoolVar(&o.Clean, "clean", false, "remove the identity that a server recreates at its first boot")
 		set.BoolVar(&o.Force, "force", false, "bake even if the image has a server's identity")
+		set.BoolVar(&o.verify, "verify", false, "write nothing; compare the image with the lock file, and look for identities")
 		return o.run
 	},
 }
@@ -82,6 +91,16 @@ func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error 
 	}
 	if o.Prefix = layout.Prefix(o.prefix); !slices.Contains(layout.Prefixes, o.Prefix) {
 		return cli.Wrong(fmt.Errorf("--prefix %q: expected one of %v", o.prefix, layout.Prefixes))
+	}
+	var pins []cluster.Pin
+	if o.lock != "" {
+		var err error
+		if pins, err = readLock(o.lock); err != nil {
+			return err
+		}
+	}
+	if o.verify {
+		return o.runVerify(ctx, s.Out, pins)
 	}
 	o.Units = units.For(o.Prefix.Move)
 	if o.Agent == "" {
@@ -95,11 +114,7 @@ func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error 
 		return cli.Wrong(errors.New("--from DIR has the artifacts of a lock file: add --lock FILE"))
 	}
 	if o.lock != "" {
-		pins, err := readLock(o.lock)
-		if err != nil {
-			return err
-		}
-		o.Pinned = machine.Pinned{Pins: pins, Agent: o.Agent, From: o.from, Log: quietLog(s.Err)}.Fetch
+		o.Pinned = machine.Pinned{Pins: pins, Agent: o.Agent, From: o.from, Beside: filepath.Dir(o.lock), Log: quietLog(s.Err)}.Fetch
 	}
 	report, err := bake.Bake(ctx, o.Options)
 	printBake(s.Out, s.Err, report, err == nil)
@@ -110,6 +125,27 @@ func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error 
 	case errors.Is(err, os.ErrPermission) && os.Geteuid() != 0:
 		return cli.Exit(cli.Permission, fmt.Errorf("%w; run it as root", err))
 	}
+	return err
+}
+
+func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cluster.Pin) error {
+	if o.Clean || o.Force || o.Artifacts+o.UserData+o.Agent+o.from != "" {
+		return cli.Wrong(errors.New("--verify writes nothing, so it goes with --root, --lock and --prefix alone"))
+	}
+	findings, err := bake.Verify(ctx, o.Root, o.Prefix, pins)
+	if err != nil {
+		return err
+	}
+	for _, f := range findings {
+		fmt.Fprintln(stdout, f)
+	}
+	if len(findings) > 0 {
+		return cli.Exit(cli.Data, fmt.Errorf("%s is not fit to boot servers from, for the reasons above", o.Root))
+	}
+	if pins != nil {
+		fmt.Fprintf(stdout, "the image has all that %s pins\n", o.lock)
+	}
+	_, err = fmt.Fprintln(stdout, "the image has no server's identity")
 	return err
 }
 

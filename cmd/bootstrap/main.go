@@ -27,7 +27,7 @@ func program() cli.Program {
 		Commands: []cli.Command{
 			agentCommand, statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand, driveCommand, tpmCommand, applyCommand, snapshotCommand, restoreCommand, recoverCommand, quorumCommand,
 			supersedeCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand,
-			fenceCommand, announceCommand, directoryCommand, upgradeCommand, etcdDataCommand, netCommand, bakeCommand, versionCommand,
+			fenceCommand, announceCommand, directoryCommand, upgradeCommand, etcdDataCommand, endPodsCommand, netCommand, bakeCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Help: completionHelp}, program),
 		},
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},

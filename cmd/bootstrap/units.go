@@ -130,6 +130,29 @@ var driveCommand = cli.Command{
 	},
 }
 
+const endPodsHelp = `bootstrap end-pods ends the pods of a server that shuts down: first ordinary ones, then
+those of the system, etcd last. Each gets SIGTERM, and SIGKILL after its
+terminationGracePeriodSeconds. muster-pods.service runs it once the speaker has withdrawn.
+On a server that is not shutting down it does nothing.
+
+Usage: bootstrap end-pods
+
+Examples:
+  journalctl -b -1 -u muster-pods        # which pods took how long at the last shutdown
+
+Exit codes: 0 done, 1 failed, 64 wrong command line, 77 not root.
+`
+
+var endPodsCommand = cli.Command{
+	Name: "end-pods", Help: endPodsHelp, Root: "only root can end pods",
+	Summary: "end the pods in order at a shutdown (muster-pods.service)",
+	Flags: func(*flag.FlagSet) cli.Run {
+		return func(ctx context.Context, s cli.Streams, _ []string) error {
+			return machine.EndPods(ctx, newLog(s.Err, false))
+		}
+	},
+}
+
 const fenceHelp = `bootstrap fence is the last check before a unit starts. The units run it; you may too.
 
 Usage: bootstrap fence check-init|check-kubelet|check-announce

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -20,7 +21,7 @@ import (
 )
 
 var lockCommand = cli.Command{
-	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--check | --list]", Words: cli.Any,
+	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--images] [--registry HOST] [--check | --list]", Words: cli.Any,
 	Summary: "pin what servers install by sha256, in a lock file",
 	Help: `Downloads kubeadm, kubelet and kubectl of spec.kubernetes.version, containerd, runc,
 the CNI plugins, crictl, the agent and what spec.artifacts names, for each
@@ -33,15 +34,23 @@ Of the pod network's images it asks their registry for the digests, with the log
 of docker, if any. Where servers have images from archives, or only mirrors are
 named, their tags do.
 
+With --images it pins every container image by digest: those of Kubernetes, of the pod
+network, of kube-vip and of the add-ons. It writes them into one archive for each
+architecture, beside the lock file, which servers then import instead of asking
+registries. Bake it into their image, or copy it to your mirrors. Later runs keep
+doing so until you remove "images:" from the lock file. For a new version of Kubernetes
+this needs Linux, to run its kubeadm.
+
 With --from, files are read from a directory, laid out as by wget -x, or
-by the URLs' hosts and paths. The network is not used. For an image the file is what
-crane manifest prints.
+by the URLs' hosts and paths. For an image of the pod network the file is what crane
+manifest prints. The network is used for --images alone.
 
 Examples:
   userdata lock
   userdata lock --check                      # for CI: exits with 65 if the lock file is stale
   userdata lock --list | wget -x -P mirror -i -   # the files of a mirror, checksums too
   userdata lock --from mirror
+  userdata lock --images                     # for racks without a way out
 
 Exit codes: 0 done, 1 a file is unavailable, 64 wrong command line, 65 the cluster
 file or the lock file is wrong or missing, or a file is not what was published.
@@ -51,6 +60,8 @@ file or the lock file is wrong or missing, or a file is not what was published.
 		from := set.String("from", "", "read files from this `directory` instead of their URLs")
 		check := set.Bool("check", false, "write nothing; compare the lock file with what is published")
 		list := set.Bool("list", false, "print the URLs of all files and their checksums, one a line")
+		images := set.Bool("images", false, "pin all container images, and write their archives")
+		registry := set.String("registry", "", "ask this `host`, with a port and a path if needed, for all images, as HOST/registry.k8s.io/pause")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
 			if err != nil {
@@ -59,7 +70,8 @@ file or the lock file is wrong or missing, or a file is not what was published.
 			if *check && *list {
 				return cli.Exit(cli.Usage, errors.New("--check and --list exclude each other: give one of them"))
 			}
-			l := locker{Streams: s, check: *check, source: newSource(*from)}
+			l := locker{Streams: s, check: *check, images: *images, source: newSource(*from)}
+			l.source.registry = *registry
 			return l.run(ctx, named, *lock, *list)
 		}
 	},
@@ -100,8 +112,8 @@ func loadLock(file, given string) (l cluster.Lock, found bool, problems []cluste
 // locker makes a lock file.
 type locker struct {
 	cli.Streams
-	check  bool
-	source source
+	check, images bool
+	source        source
 }
 
 // run reads the cluster file without its lock, since that is what is to be made.
@@ -128,6 +140,11 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	made, err := l.resolve(ctx, spec, was)
 	if err != nil {
 		return err
+	}
+	if l.images || len(was.Images) > 0 {
+		if made, err = l.withImages(ctx, spec, was, made, filepath.Dir(path)); err != nil {
+			return err
+		}
 	}
 	data, err := made.Marshal()
 	if err != nil {
@@ -158,6 +175,9 @@ func (l locker) list(spec cluster.Spec) error {
 		fmt.Fprintf(l.Err, "not a file, so not in the list: the container image %s\n", i)
 	}
 	var lines []string
+	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
+		lines = spec.CalicoManifest()
+	}
 	for _, a := range spec.Wanted() {
 		if a.Image != "" {
 			continue
@@ -213,7 +233,14 @@ func firstDifference(old, data []byte) string {
 }
 
 // replace writes a file whole, or leaves the old one.
-func replace(path string, data []byte, mode fs.FileMode) (err error) {
+func replace(path string, data []byte, mode fs.FileMode) error {
+	return replaceWith(path, mode, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	})
+}
+
+func replaceWith(path string, mode fs.FileMode, fill func(io.Writer) error) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
 		return err
@@ -223,8 +250,7 @@ func replace(path string, data []byte, mode fs.FileMode) (err error) {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
 	}()
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+	if err = errors.Join(fill(f), f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err
 	}
 	return os.Rename(f.Name(), path)

@@ -60,13 +60,40 @@ func (r *resolution) manifest(ctx context.Context, url string) ([]byte, error) {
 		data, err := io.ReadAll(io.LimitReader(body, maxManifest))
 		return data, errors.Join(err, body.Close())
 	}
-	ref, err := name.ParseReference(r.artifact.Image)
+	list, err := r.source.image(ctx, r.artifact.Image, "")
 	if err != nil {
 		return nil, err
 	}
-	list, err := remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(r.source.http.Transport), remote.WithAuthFromKeychain(authn.DefaultKeychain))
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.artifact.Image, err)
-	}
 	return list.Manifest, nil
+}
+
+// image asks a registry for what an image's name stands for, or for that sha256 of it.
+func (s source) image(ctx context.Context, image, sum string) (*remote.Descriptor, error) {
+	ref, err := name.ParseReference(image)
+	if err != nil {
+		return nil, err
+	}
+	repository := ref.Context()
+	if s.registry != "" {
+		if repository, err = name.NewRepository(strings.TrimSuffix(s.registry, "/") + "/" + repositoryOf(ref)); err != nil {
+			return nil, cli.Wrong(fmt.Errorf("--registry %q: expected HOST, HOST:PORT or HOST/PATH, without https://", s.registry))
+		}
+	}
+	if ref = repository.Tag(ref.Identifier()); sum != "" {
+		ref = repository.Digest("sha256:" + sum)
+	}
+	top, err := remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(s.http.Transport), remote.WithAuthFromKeychain(authn.DefaultKeychain))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", image, err)
+	}
+	return top, nil
+}
+
+// repositoryOf is an image's name without tag and digest, as containerd spells it out.
+func repositoryOf(ref name.Reference) string {
+	registry := ref.Context().RegistryStr()
+	if registry == name.DefaultRegistry {
+		registry = "docker.io"
+	}
+	return registry + "/" + ref.Context().RepositoryStr()
 }

@@ -44,14 +44,7 @@ func imageRegistry(t *testing.T, image string, arches ...string) (source, v1.Ima
 	}
 	from := newSource("")
 	from.http.Transport = redirected{at}
-	list := v1.ImageIndex(empty.Index)
-	for _, arch := range arches {
-		one, err := random.Image(10, 1)
-		if err != nil {
-			t.Fatal(err)
-		}
-		list = mutate.AppendManifests(list, mutate.IndexAddendum{Add: one, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
-	}
+	list := randomImage(t, arches...)
 	ref, err := name.ParseReference(image)
 	if err == nil {
 		err = remote.WriteIndex(ref, list, remote.WithTransport(from.http.Transport))
@@ -60,6 +53,20 @@ func imageRegistry(t *testing.T, image string, arches ...string) (source, v1.Ima
 		t.Fatal(err)
 	}
 	return from, list
+}
+
+// randomImage has one layer for each architecture.
+func randomImage(t *testing.T, arches ...string) v1.ImageIndex {
+	t.Helper()
+	list := v1.ImageIndex(empty.Index)
+	for _, arch := range arches {
+		one, err := random.Image(10, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		list = mutate.AppendManifests(list, mutate.IndexAddendum{Add: one, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+	}
+	return list
 }
 
 // flannelArtifact is what the lock file of a cluster with flannel wants of its daemon.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -12,13 +13,16 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/cli"
 )
 
 // source opens files by URL: over the network, from a disk, or, with --from, all
 // of them from one directory.
 type source struct {
-	from string
-	http *http.Client
+	from     string
+	registry string // is asked in place of all others
+	http     *http.Client
 }
 
 // stall is how long a server may be silent before it counts as dead.
@@ -81,6 +85,23 @@ func (s source) open(ctx context.Context, address string) (io.ReadCloser, error)
 	}
 	_ = response.Body.Close() // the status says it all
 	return nil, statusError{address, response.Status, response.StatusCode}
+}
+
+// copy writes a file to w, and fails at its end unless it has that sha256.
+func (s source) copy(ctx context.Context, w io.Writer, address, sum string) error {
+	body, err := s.open(ctx, address)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	hash := sha256.New()
+	if _, err := io.Copy(io.MultiWriter(w, hash), body); err != nil {
+		return fmt.Errorf("%s: %w", address, err)
+	}
+	if have := fmt.Sprintf("%x", hash.Sum(nil)); have != sum {
+		return cli.Exit(cli.Data, fmt.Errorf("%s has sha256 %s, expected %s", address, have, sum))
+	}
+	return nil
 }
 
 // statusError is an answer without the file.

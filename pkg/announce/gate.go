@@ -13,6 +13,9 @@ const (
 	Ready
 	// EtcdOnly: it is ready but for its etcd checks.
 	EtcdOnly
+	// Busy: the cluster's only API server is slow or not ready, but there. Withdrawing
+	// would send its clients to nobody.
+	Busy
 )
 
 const (
@@ -46,6 +49,8 @@ func (g *Gate) Next(v Verdict, now time.Time) bool {
 		if now.Sub(g.etcdSince) >= holdEtcd {
 			g.open = false
 		}
+	case Busy:
+		g.failures = 0
 	default:
 		if g.failures++; g.failures >= failuresToWithdraw {
 			g.open = false

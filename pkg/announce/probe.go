@@ -11,7 +11,10 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 const (
@@ -19,6 +22,9 @@ const (
 	probeTimeout = 700 * time.Millisecond
 	// slowAnswer is when a probe that has no answer yet also asks without etcd.
 	slowAnswer = 200 * time.Millisecond
+	// aloneTimeout is long because a request that is given up costs the next one a TLS
+	// handshake, and those kept a slow API server from ever becoming ready.
+	aloneTimeout = 10 * time.Second
 )
 
 // withoutEtcd excludes the etcd checks, and with them their whole groups
@@ -30,6 +36,7 @@ const withoutEtcd = "?exclude=etcd&exclude=etcd-readiness"
 // Prober looks at one API server. It is used by one goroutine at a time.
 type Prober struct {
 	url, caFile string
+	alone       bool
 	client      *http.Client
 	loaded      os.FileInfo // of the CA file that client trusts
 }
@@ -37,7 +44,10 @@ type Prober struct {
 // NewProber returns a prober of url, an API server's /readyz. The certificate
 // must be signed by the CA in the PEM file caFile, which is read when it is
 // there and again when it changes: it is made long after the speaker starts.
-func NewProber(url, caFile string) *Prober { return &Prober{url: url, caFile: caFile} }
+func NewProber(url, caFile string) *Prober {
+	url, alone := strings.CutSuffix(url, plan.Alone)
+	return &Prober{url: url, caFile: caFile, alone: alone}
+}
 
 // answer is what came back for one request.
 type answer struct {
@@ -45,11 +55,14 @@ type answer struct {
 	err    error
 }
 
-// Probe asks once and takes at most 700 ms. The sentence says what was found
-// when the verdict is not Ready.
+// Probe asks once and takes at most 700 ms, unless the control plane is alone. The sentence
+// says what was found when the verdict is not Ready.
 func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	if err := p.load(); err != nil {
 		return Failed, err.Error()
+	}
+	if p.alone {
+		return p.probeAlone(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -69,7 +82,7 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	case a.status == http.StatusOK:
 		return Ready, ""
 	case a.err != nil && !timedOut:
-		return Failed, fmt.Sprintf("the API server does not answer: %v; see crictl ps -a and journalctl -u kubelet", a.err)
+		return Failed, fmt.Sprintf(noAnswer, a.err)
 	}
 	if rest == nil {
 		rest = p.ask(ctx, p.url+withoutEtcd)
@@ -81,6 +94,20 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 		return Failed, fmt.Sprintf("the API server gives no answer to %s within %v", p.url, probeTimeout)
 	}
 	return Failed, fmt.Sprintf("the API server answers %s with status %d, expected 200", p.url, a.status)
+}
+
+const noAnswer = "the API server does not answer: %v; see crictl ps -a and journalctl -u kubelet"
+
+func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
+	ctx, cancel := context.WithTimeout(ctx, aloneTimeout)
+	defer cancel()
+	switch a := get(ctx, p.client, p.url); {
+	case a.status == http.StatusOK:
+		return Ready, ""
+	case a.err != nil && !errors.Is(a.err, context.DeadlineExceeded):
+		return Failed, fmt.Sprintf(noAnswer, a.err)
+	}
+	return Busy, "the API server is slow or not ready; an Elastic IP that it has stays, as no other control plane could take it"
 }
 
 // ask sends one request; its one answer comes at the latest when ctx ends.
@@ -177,9 +204,13 @@ func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) 
 	gate, inherited := Gate{}, Gate{open: true}
 	first, wasOpen, last := true, false, ""
 	for {
+		began := time.Now()
 		verdict, why := p.Probe(ctx)
 		if ctx.Err() != nil {
 			return
+		}
+		if p.alone { // nobody waits for the verdict, so a slow one is left in peace
+			tick.Reset(min(probePeriod+8*time.Since(began), aloneTimeout))
 		}
 		open := gate.Next(verdict, time.Now())
 		if sure := inherited.Next(verdict, time.Now()) == open; sure && (first || open != wasOpen || why != last) {

@@ -21,6 +21,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // authority makes a CA, its PEM form, and a server certificate for addr.
@@ -234,4 +236,32 @@ func TestWatchForgivesItsFirstProbe(t *testing.T) {
 			t.Errorf("shut at first: %s", why)
 		}
 	})
+}
+
+// The only control plane keeps its address until nothing listens.
+func TestAlone(t *testing.T) {
+	var status atomic.Int32
+	url, ca := startAPIServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if status.Load() == 0 {
+			<-r.Context().Done()
+			return
+		}
+		w.WriteHeader(int(status.Load()))
+	}))
+	up, down := NewProber(url+plan.Alone, ca), NewProber("https://127.0.0.1:1/readyz"+plan.Alone, ca)
+	defer up.Close()
+	var gate Gate
+	for i, step := range []struct {
+		prober *Prober
+		status int32 // 0: no answer
+		open   bool
+	}{{up, 500, false}, {up, 200, true}, {up, 0, true}, {up, 0, true}, {up, 500, true}, {up, 500, true}, {down, 0, true}, {down, 0, false}} {
+		status.Store(step.status)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		verdict, why := step.prober.Probe(ctx)
+		cancel()
+		if open := gate.Next(verdict, time.Now()); open != step.open {
+			t.Errorf("probe %d: open %t, want %t: %s", i, open, step.open, why)
+		}
+	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Finding is one trace of a server in a root.
+// Finding is one trace of a server in a root, or one difference from a lock file.
 type Finding struct {
 	Path      string // as the server sees it
 	Says      string // what it is, and what goes wrong with two of it

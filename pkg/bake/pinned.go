@@ -62,8 +62,7 @@ func (l layer) pinned(root string, fetch Pinned) error {
 // unpinned removes what is pinned no more, the parts of downloads among it.
 func (l layer) unpinned(before, sums []string) error {
 	for _, name := range before {
-		digest := name[:min(len(name), 64)]
-		if _, err := hex.DecodeString(digest); err != nil || len(digest) < 64 || slices.Contains(sums, name) {
+		if !isArtifact(name) || slices.Contains(sums, name) {
 			continue // somebody else's, or in use
 		}
 		path := l.prefix.BakedArtifacts() + "/" + name
@@ -76,6 +75,12 @@ func (l layer) unpinned(before, sums []string) error {
 		l.report.Removed = append(l.report.Removed, path)
 	}
 	return nil
+}
+
+// isArtifact says that a file is named by a sha256, as artefacts and their parts are.
+func isArtifact(name string) bool {
+	digest, err := hex.DecodeString(name[:min(len(name), 64)])
+	return err == nil && len(digest) == 32
 }
 
 // names are those of the files in a directory of the root, sorted.

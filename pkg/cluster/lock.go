@@ -18,6 +18,9 @@ type Lock struct {
 	Kind string `yaml:"kind" required:"true" allowed:"Lock"`
 	// Artifacts are sorted by name, one block each, so that concurrent changes merge.
 	Artifacts []Pin `yaml:"artifacts" required:"true" example:"[] made by userdata lock"`
+	// Images are all container images of the cluster, sorted by name, after `userdata lock
+	// --images`. One of the artifacts is then their archive.
+	Images []LockedImage `yaml:"images,omitempty"`
 }
 
 // Pin is one artifact with its digests.
@@ -75,6 +78,7 @@ func ParseLock(name string, data []byte) (Lock, []Problem) {
 		d.value(root, "", "", reflect.ValueOf(&l).Elem())
 		v := validator{report: d.report}
 		v.pins("artifacts", l.Artifacts)
+		v.lockedImages(l.Images)
 		d.report = v.report
 	}
 	problems := d.sorted()
@@ -144,7 +148,11 @@ func (v *validator) apply(lock *Lock) {
 	if v.Spec.Kubernetes.Version == "" || !v.fine("spec.kubernetes.version", "spec.artifacts", "spec.agent.urls") {
 		return
 	}
-	for _, want := range v.Spec.Wanted() {
+	wanted := v.Spec.Wanted()
+	if len(lock.Images) > 0 {
+		wanted = append(wanted, v.Spec.ArchiveOf(lock.Images))
+	}
+	for _, want := range wanted {
 		pin, ok := lock.Find(want.Name)
 		stale := ""
 		switch {

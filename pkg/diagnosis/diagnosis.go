@@ -85,7 +85,7 @@ func Of(servers []member.Status, listed bool) []Cause {
 			d.add(Directory, nil, directory(planes, silent))
 		}
 	}
-	d.checks(servers, "forwarding", "connection-table")
+	d.checks(servers, "default-route", "forwarding", "connection-table")
 	if !d.down {
 		d.checks(servers, "pod-network", "controller-manager", "scheduler")
 	}

@@ -80,7 +80,7 @@ var checks = []check{
 	{"inodes", never, Server.inodes},
 	{"fsync", never, Server.fsync},
 	{"link", often, Server.link},
-	{"default-route", never, Server.defaultRoute},
+	{"default-route", often, Server.defaultRoute},
 	{"forwarding", often, Server.forwarding},
 	{"connection-table", often, Server.connectionTable},
 	{"dns", outside, Server.dns},

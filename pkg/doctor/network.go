@@ -67,7 +67,11 @@ func (s Server) defaultRoute(context.Context) member.Check {
 	}
 	for _, p := range s.Cluster.Spec.Kubernetes.ServiceSubnets {
 		if _, err := netlink.RouteGet(p.Addr().Next().AsSlice()); err != nil {
-			return warn("Add a default route: without one the server itself reaches no Service.", "no route leads to %s", p)
+			const remedy = "Add a default route, even to a router with no way out: ip route add default via GATEWAY, and the same in the network's configuration."
+			if s.Role != member.NoRole && s.Cluster.Spec.Network.BGP.Services == cluster.ServicesBuiltin {
+				return fail("It answers no visitor of a Service. "+remedy, "no route leads to %s", p)
+			}
+			return warn("The server itself reaches no Service. "+remedy, "no route leads to %s", p)
 		}
 	}
 	return ok("a route leads to the Services")

@@ -132,14 +132,18 @@ func (c Core) Explain() string {
 	if d.Votes < d.Quorum {
 		return "no leader yet: " + c.describeVotes(d)
 	}
+	here := fmt.Sprintf("the %d votes needed are here", d.Quorum)
+	if d.Quorum == 1 {
+		here = "the one vote needed is here"
+	}
 	if len(c.roll.eligible) == 0 {
-		return fmt.Sprintf("no leader yet: the %d votes needed are here (%s), but none of these servers may become a control plane; "+
-			"boot one that spec.servers.eligible selects, or check its tag and hostname", d.Quorum, strings.Join(d.Present, ", "))
+		return fmt.Sprintf("no leader yet: %s (%s), but none of these servers may become a control plane; "+
+			"boot one that spec.servers.eligible selects, or check its tag and hostname", here, strings.Join(d.Present, ", "))
 	}
 	if c.self.Eligible && !c.fit.LeaderFit {
 		return "no leader yet: enough servers are here; this one is not ready to lead: " + c.reasons()
 	}
-	return fmt.Sprintf("no leader yet: the %d votes needed are here; the vote for one of %s is under way", d.Quorum, c.names(c.roll.eligible))
+	return fmt.Sprintf("no leader yet: %s; the vote for one of %s is under way", here, c.names(c.roll.eligible))
 }
 
 // explainBar speaks when this server may not vote.

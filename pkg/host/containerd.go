@@ -37,7 +37,8 @@ func ContainerdConfig(runc, sandbox string, extra map[string]map[string]any) ([]
 				"default_runtime_name": "runc",
 				"runtimes": map[string]any{
 					"runc": map[string]any{
-						"runtime_type": "io.containerd.runc.v2",
+						"runtime_type":          "io.containerd.runc.v2",
+						"container_annotations": []string{graceAnnotation},
 						// The kubelet uses systemd's cgroups too; two drivers make static pods
 						// restart.
 						"options": map[string]any{"BinaryName": runc, "SystemdCgroup": true},

@@ -135,6 +135,10 @@ func (h *Host) installUnits(ctx context.Context) error {
 	if _, err := h.Units.Install(ctx, files); err != nil {
 		return err
 	}
+	// The kubelet's unit wants it, but may run since before there was one.
+	if err := h.Units.Start(ctx, layout.UnitPods); err != nil {
+		return err
+	}
 	return h.Units.Enable(ctx, layout.UnitContainerd, layout.UnitKubelet, layout.UnitRoutes, layout.UnitUpgrade)
 }
 

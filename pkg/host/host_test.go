@@ -188,7 +188,7 @@ func TestPrepare(t *testing.T) {
 	if diff := cmp.Diff(want, steps); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]string{"restart " + unitModules, "restart " + unitSysctl, "restart containerd.service"}, m.calls); diff != "" {
+	if diff := cmp.Diff([]string{"restart " + unitModules, "restart " + unitSysctl, "start " + layout.UnitPods, "restart containerd.service"}, m.calls); diff != "" {
 		t.Error(diff)
 	}
 	if diff := cmp.Diff([]string{"containerd.service", "kubelet.service", "muster-routes.service", "muster-upgrade.service"}, m.enabled); diff != "" {
@@ -225,7 +225,7 @@ func TestPrepare(t *testing.T) {
 		if m.writes != 0 {
 			t.Errorf("%d files were written again", m.writes)
 		}
-		if diff := cmp.Diff([]string{"start containerd.service"}, m.calls); diff != "" {
+		if diff := cmp.Diff([]string{"start " + layout.UnitPods, "start containerd.service"}, m.calls); diff != "" {
 			t.Error(diff)
 		}
 	})
@@ -235,7 +235,7 @@ func TestPrepare(t *testing.T) {
 		if err := h.Prepare(t.Context(), func(member.Preparation) {}); err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff([]string{"restart containerd.service"}, m.calls); diff != "" {
+		if diff := cmp.Diff([]string{"start " + layout.UnitPods, "restart containerd.service"}, m.calls); diff != "" {
 			t.Error(diff)
 		}
 	})

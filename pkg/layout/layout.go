@@ -94,6 +94,7 @@ const (
 	UnitAgent          = "muster.service"
 	UnitDirectory      = "muster-directory.service"
 	UnitRoutes         = "muster-routes.service"
+	UnitPods           = "muster-pods.service"
 	UnitUpgrade        = "muster-upgrade.service"
 	UnitDrive          = "muster-drive.service"
 	UnitTPM            = "muster-tpm.service"

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"path"
 	"path/filepath"
 	"time"
 
@@ -24,7 +25,9 @@ type Pinned struct {
 	Pins  []cluster.Pin
 	Agent string // the binary that is laid in
 	From  string // a directory in place of the URLs
-	Log   *slog.Logger
+	// Beside is the directory of the lock file, where userdata lock writes the archive of images.
+	Beside string
+	Log    *slog.Logger
 }
 
 // Fetch gets them into a directory.
@@ -42,6 +45,13 @@ func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err
 			if pin.URLs, err = below(p.From, pin.URLs); err != nil {
 				return nil, err
 			}
+		}
+		if pin.Name == cluster.AllImages {
+			file, err := filepath.Abs(filepath.Join(p.Beside, path.Base(pin.URLs[0])))
+			if err != nil {
+				return nil, err
+			}
+			pin.URLs = append([]string{(&url.URL{Scheme: "file", Path: file}).String()}, pin.URLs...)
 		}
 		pins, sums = append(pins, pin), append(sums, digest.SHA256)
 	}

@@ -179,7 +179,7 @@ func wanted(r *network.Reconciler, n plan.Network, ips []netip.Prefix, verdict a
 	switch verdict {
 	case announce.Ready:
 		n.Addresses = ips
-	case announce.EtcdOnly:
+	case announce.EtcdOnly, announce.Busy:
 		found, err := r.Look(n)
 		if err != nil {
 			return n, err

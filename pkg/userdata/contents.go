@@ -85,6 +85,12 @@ func purpose(s cluster.Spec) string {
 	if s.Join.CA != "" {
 		return "user-data for servers that join the formed cluster"
 	}
+	switch {
+	case s.Servers.Expect == 1:
+		return "founding user-data for one server"
+	case s.Servers.ControlPlanes == 1:
+		return fmt.Sprintf("founding user-data for %d servers, one of them a control plane", s.Servers.Expect)
+	}
 	return fmt.Sprintf("founding user-data for %d servers, %d of them control planes", s.Servers.Expect, s.Servers.ControlPlanes)
 }
 

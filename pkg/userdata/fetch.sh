@@ -26,23 +26,26 @@ flush() { sync "$@" 2>/dev/null || sync; }
 
 MUSTER_URLS='' MUSTER_SHA256_amd64='' MUSTER_SHA256_arm64=''
 if ! [ -r "$env" ]; then
-	say "$env is missing; user-data or the image should have laid it down"
+	say "$env is missing; user-data or the image must bring it"
 	exit 78
 fi
 . "$env"
 
 case $(uname -m) in
-x86_64 | amd64) arch=amd64 want=$MUSTER_SHA256_amd64 ;;
-aarch64 | arm64) arch=arm64 want=$MUSTER_SHA256_arm64 ;;
+x86_64) arch=amd64 want=$MUSTER_SHA256_amd64 ;;
+aarch64) arch=arm64 want=$MUSTER_SHA256_arm64 ;;
 *)
 	say "this machine is $(uname -m); the agent exists for x86_64 and aarch64"
 	exit 78
 	;;
 esac
 
+# A package's agent is copied: the cluster upgrades its own, and outlives the package.
+pkg=/usr/lib/muster/bootstrap
+[ -x "$dst" ] || ! [ -x $pkg ] || { cp -p $pkg "$part" && flush "$part" && mv -f "$part" "$dst"; }
 if [ -x "$dst" ]; then
 	if [ -z "$want" ]; then
-		say "accepting the agent of the image, $dst; the cluster file has no agent.sha256.$arch to compare it with"
+		say "accepting the agent of the image, $dst; the cluster file has no agent.sha256.$arch"
 		exit 0
 	fi
 	have=$(sum "$dst")
@@ -50,11 +53,11 @@ if [ -x "$dst" ]; then
 	say "$dst has sha256 $have, agent.sha256.$arch is $want"
 fi
 if [ -z "$want" ]; then
-	say "no agent in the image at $dst, and no agent.sha256.$arch in the cluster file to fetch one by; bake the agent there or add agent.urls and agent.sha256"
+	say "no agent in the image at $dst, and no agent.sha256.$arch in the cluster file; bake it there or add agent.urls and agent.sha256"
 	exit 78
 fi
 if [ -z "$MUSTER_URLS" ]; then
-	say "no agent with that sha256 in the image, and no agent.urls in the cluster file to fetch it from; bake the right one or add agent.urls"
+	say "no agent with that sha256 in the image, and no agent.urls in the cluster file; bake it or add agent.urls"
 	exit 78
 fi
 

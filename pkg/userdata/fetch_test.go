@@ -36,7 +36,7 @@ func newServer(t *testing.T, tool, machine string) server {
 			t.Fatal(err)
 		}
 	}
-	tools := []string{"sh", "sha256sum", "cut", "wc", "sync", "sed", "chmod", "mv", "rm"}
+	tools := []string{"sh", "sha256sum", "cut", "wc", "sync", "sed", "chmod", "cp", "mv", "rm"}
 	if tool != "" {
 		tools = append(tools, tool)
 	}
@@ -50,7 +50,7 @@ func newServer(t *testing.T, tool, machine string) server {
 		}
 	}
 	s.write(t, filepath.Join(s.path, "uname"), "#!/bin/sh\necho "+machine+"\n", 0o755)
-	script := strings.NewReplacer("/usr/local/bin/", filepath.Join(dir, "bin")+"/", "/etc/muster/fetch.env", s.env(), "ulimit -f 524288", "ulimit -f 2048").Replace(bare(fetchScript))
+	script := strings.NewReplacer("/usr/local/bin/", filepath.Join(dir, "bin")+"/", "/usr/lib/muster/", dir+"/", "/etc/muster/fetch.env", s.env(), "ulimit -f 524288", "ulimit -f 2048").Replace(bare(fetchScript))
 	s.write(t, s.script, script, 0o755)
 	return s
 }
@@ -266,5 +266,19 @@ func TestFetchCannot(t *testing.T) {
 	s.write(t, s.env(), cluster.AgentSource{URLs: []string{"file://" + s.dir + "/agent-ARCH"}, SHA256: map[string]string{"arm64": sum(content)}}.FetchEnv(), 0o644)
 	if code, said := s.run(t); code != 0 {
 		t.Errorf("file://: exit %d, %s", code, said)
+	}
+}
+
+// The agent of a package is copied once: a newer package changes no server.
+func TestFetchFromPackage(t *testing.T) {
+	s := newServer(t, "", "x86_64")
+	s.write(t, s.env(), cluster.AgentSource{}.FetchEnv(), 0o644)
+	s.write(t, s.part, "an old download", 0o644)
+	for _, packaged := range []string{"first", "second"} {
+		s.write(t, filepath.Join(s.dir, "bootstrap"), packaged, 0o755)
+		code, said := s.run(t)
+		if agent, err := os.ReadFile(s.agent); code != 0 || string(agent) != "first" {
+			t.Errorf("with the %s package: exit code %d, the agent is %q (%v): %s", packaged, code, agent, err, said)
+		}
 	}
 }

@@ -1,31 +1,23 @@
 package e2e
 
 import (
-	"archive/tar"
-	"compress/gzip"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
 	"os"
-	"path"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/test/faults/fabric"
+	"github.com/mustermetal/muster/test/mirror"
 	"github.com/mustermetal/muster/test/rig"
-	"github.com/mustermetal/muster/test/rig/machine"
 )
 
 // A server with Debian, cloud-init and nothing of Kubernetes becomes a node of what
@@ -162,7 +154,8 @@ type site struct {
 func (c *formation) mirrors(layers []string) *site {
 	c.t.Helper()
 	s := &site{}
-	dir := c.t.TempDir()
+	from := c.t.TempDir() // for lock --from, which has the host in the path
+	dir := filepath.Join(from, strings.TrimPrefix(c.base(8084), "http://"))
 	s.dead = c.base(8081)
 	files := http.FileServer(http.Dir(dir))
 	s.good = s.serve(c, 8084, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -180,126 +173,50 @@ func (c *formation) mirrors(layers []string) *site {
 		<-r.Context().Done()
 	}))
 
-	names := c.lay(dir, layers)
+	c.must(mirror.Lay(dir, layers))
+	names := c.archives(dir)
 	s.artefacts = 7 + len(names)
-	var images []string
+	var archives []string
 	for _, n := range names {
-		images = append(images, fmt.Sprintf(`{name: %s, urls: ["%s/%s.tar"]}`, n, s.good, n))
+		archives = append(archives, fmt.Sprintf(`{name: %s, urls: ["%s/%s.tar"]}`, n, s.good, n))
 	}
 	agent, err := os.ReadFile(binary(c.t, "bootstrap"))
 	c.must(err)
 	sum := sha256.Sum256(agent)
 	c.must(os.WriteFile(filepath.Join(c.rig.Files(), "bootstrap"), agent, 0o755))
 	spec := rig.Cluster{Servers: 1, ControlPlanes: 1, AgentSHA256: hex.EncodeToString(sum[:]), Artifacts: fmt.Sprintf(
-		`{mirrors: ["%s"], architectures: [amd64], versions: {containerd: v2.4.2}, images: [%s]}`,
-		strings.Join([]string{s.dead, s.corrupt, s.slow, s.good}, `", "`), strings.Join(images, ", "))}
-	c.lock(dir, s.good, agent, spec)
+		`{mirrors: ["%s"], architectures: [amd64], versions: %s, images: [%s]}`,
+		strings.Join([]string{s.dead, s.corrupt, s.slow, s.good}, `", "`), mirror.Versions, strings.Join(archives, ", "))}
+	c.must(mirror.Put(filepath.Join(from, rig.MetadataAddr.String(), "files", "bootstrap"), agent, "bootstrap.sha256"))
+	c.t.Log(c.lock(from, spec))
 	servers, err := c.rig.AddCluster(c.ctx, binary(c.t, "userdata"), spec)
 	c.must(err)
 	s.server = servers[0]
 	return s
 }
 
-// lock runs userdata lock --from on a copy of the mirror by hosts.
-func (c *formation) lock(dir, good string, agent []byte, spec rig.Cluster) {
+// lock runs userdata lock --from on a directory.
+func (c *formation) lock(from string, spec rig.Cluster, flags ...string) string {
 	c.t.Helper()
-	from := c.t.TempDir()
-	c.must(os.Symlink(dir, filepath.Join(from, strings.TrimPrefix(good, "http://"))))
-	c.put(filepath.Join(from, rig.MetadataAddr.String(), "files", "bootstrap"), agent, "%s\n")
 	file, err := rig.ClusterFile(spec)
 	c.must(err)
 	path := filepath.Join(from, "cluster.yaml")
 	c.must(os.WriteFile(path, file, 0o644))
-	out, err := machine.Output(c.ctx, binary(c.t, "userdata"), "lock", "-f", path, "--lock", c.rig.LockFile(), "--from", from)
-	c.must(err)
-	c.t.Log(strings.TrimSpace(out))
+	return c.run(append([]string{binary(c.t, "userdata"), "lock", "-f", path, "--lock", c.rig.LockFile(), "--from", from}, flags...)...)
 }
 
-// lay makes a mirror of the programs of the image, each as its project publishes it,
-// and returns the names of the archives of images.
-func (c *formation) lay(dir string, layers []string) (names []string) {
+// archives lays those of Kubernetes that the image's store was filled from.
+func (c *formation) archives(dir string) (names []string) {
 	c.t.Helper()
-	program := func(name string) []byte {
-		for _, l := range layers {
-			if data, err := os.ReadFile(filepath.Join(l, name)); err == nil {
-				return data
-			}
-		}
-		c.t.Fatalf("the image holds no %s", name)
-		return nil
-	}
-	for _, n := range []string{"kubeadm", "kubelet", "kubectl"} {
-		c.put(filepath.Join(dir, "dl.k8s.io/release/v1.36.3/bin/linux/amd64", n), program("usr/local/bin/"+n), "%s\n")
-	}
-	const github = "github.com/"
-	runc := program("usr/sbin/runc")
-	sum := sha256.Sum256(runc)
-	at := filepath.Join(dir, github+"opencontainers/runc/releases/download/v1.4.3")
-	c.put(filepath.Join(at, "runc.amd64"), runc, "")
-	c.must(os.WriteFile(filepath.Join(at, "runc.sha256sum"), fmt.Appendf(nil, "%x *runc.amd64\n", sum), 0o644))
-	pack := func(file, suffix string, prefix string, programs map[string]string) {
-		name := filepath.Join(dir, github, file)
-		c.must(os.MkdirAll(filepath.Dir(name), 0o755))
-		f, err := os.Create(name)
-		c.must(err)
-		hash := sha256.New()
-		z, _ := gzip.NewWriterLevel(io.MultiWriter(f, hash), gzip.BestSpeed)
-		w := tar.NewWriter(z)
-		for n, from := range programs {
-			data := program(from)
-			c.must(w.WriteHeader(&tar.Header{Name: prefix + n, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len(data))}))
-			_, err = w.Write(data)
-			c.must(err)
-		}
-		c.must(errors.Join(w.Close(), z.Close(), f.Close()))
-		c.must(os.WriteFile(name+suffix, fmt.Appendf(nil, "%x  %s\n", hash.Sum(nil), path.Base(file)), 0o644))
-	}
-	pack("containerd/containerd/releases/download/v2.4.2/containerd-2.4.2-linux-amd64.tar.gz", ".sha256sum", "bin/", map[string]string{
-		"containerd": "usr/local/bin/containerd", "containerd-shim-runc-v2": "usr/local/bin/containerd-shim-runc-v2", "ctr": "usr/local/bin/ctr"})
-	pack("kubernetes-sigs/cri-tools/releases/download/v1.36.0/crictl-v1.36.0-linux-amd64.tar.gz", ".sha256", "", map[string]string{"crictl": "usr/local/bin/crictl"})
-	plugins := map[string]string{}
-	for _, n := range []string{"bridge", "loopback", "ptp", "host-local", "portmap"} {
-		plugins[n] = "opt/cni/bin/" + n
-	}
-	pack("containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz", ".sha256", "./", plugins)
-	return c.archives(dir, layers)
-}
-
-// archives lays those that the image's store was filled from.
-func (c *formation) archives(dir string, layers []string) (names []string) {
-	c.t.Helper()
-	cache := filepath.Dir(filepath.Dir(layers[len(layers)-1]))
-	found, err := filepath.Glob(filepath.Join(cache, "oci-*", "*.tar"))
+	all, err := images.Archives(c.ctx, recipe(c.t))
 	c.must(err)
-	newest := map[string]os.FileInfo{}
-	from := map[string]string{}
-	for _, f := range found {
-		info, err := os.Stat(f)
-		c.must(err)
-		name, _, _ := strings.Cut(filepath.Base(f), "_")
-		if was := newest[name]; was == nil || info.ModTime().After(was.ModTime()) {
-			newest[name], from[name] = info, f
+	for _, file := range all {
+		if name, _, _ := strings.Cut(filepath.Base(file), "_"); name != "web" && !strings.HasPrefix(name, "flannel") {
+			c.must(os.Symlink(file, filepath.Join(dir, name+".tar")))
+			names = append(names, name)
 		}
 	}
-	if len(from) != 7 {
-		c.t.Fatalf("the cache holds archives of %d images, expected 7: %v", len(from), found)
-	}
-	for name, f := range from {
-		c.must(os.Symlink(f, filepath.Join(dir, name+".tar")))
-		names = append(names, name)
-	}
-	slices.Sort(names)
 	return names
-}
-
-// put writes a file and its checksum beside it, in the shape of format.
-func (c *formation) put(name string, data []byte, format string) {
-	c.t.Helper()
-	c.must(os.MkdirAll(filepath.Dir(name), 0o755))
-	c.must(os.WriteFile(name, data, 0o644))
-	if sum := sha256.Sum256(data); format != "" {
-		c.must(os.WriteFile(name+".sha256", fmt.Appendf(nil, format, hex.EncodeToString(sum[:])), 0o644))
-	}
 }
 
 // base is the URL of a port at the metadata service's address.
@@ -311,27 +228,13 @@ func (c *formation) base(port uint16) string {
 // was made, whoever reads it.
 func (s *site) serve(c *formation, port uint16, h http.Handler) string {
 	c.t.Helper()
-	type result struct {
-		net.Listener
-		err error
-	}
-	made := make(chan result)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with its namespace
-		ns, err := os.Open(machine.NetnsPath(c.rig.ToR().Netns()))
-		if err == nil {
-			err = errors.Join(unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET), ns.Close())
-		}
-		var l net.Listener
-		if err == nil {
-			l, err = (&net.ListenConfig{}).Listen(context.WithoutCancel(c.ctx), "tcp", netip.AddrPortFrom(rig.MetadataAddr, port).String())
-		}
-		made <- result{l, err}
-	}()
-	r := <-made
-	c.must(r.err)
+	var l net.Listener
+	c.must(fabric.In(c.rig.RouterNamespace(), func() (err error) {
+		l, err = net.Listen("tcp", netip.AddrPortFrom(rig.MetadataAddr, port).String())
+		return err
+	}))
 	server := &http.Server{Handler: h, ReadHeaderTimeout: 10 * time.Second}
-	go func() { _ = server.Serve(r.Listener) }() // ends with Close
+	go func() { _ = server.Serve(l) }() // ends with Close
 	s.stop = append(s.stop, func() { _ = server.Close() })
 	c.t.Cleanup(func() { _ = server.Close() })
 	return c.base(port)

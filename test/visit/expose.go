@@ -35,7 +35,7 @@ spec:
     metadata: {labels: {app: web}}
     spec:
       nodeSelector: {%s}
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 70
       containers:
         - name: web
           image: %s
@@ -78,7 +78,12 @@ spec:
 
 // Create makes the pods and a Service before them, and waits for neither.
 func Create(ctx context.Context, r *rig.Rig, name string) error {
-	return kubectl(ctx, r, "apply", fmt.Sprintf(webPods+"---\n"+service, "", images.WebImage, "0s", name, "Cluster", Port))
+	return kubectl(ctx, r, "apply", Manifest(name, 0))
+}
+
+// Manifest is what Create applies, with pods that take so long to end.
+func Manifest(name string, end time.Duration) string {
+	return fmt.Sprintf(webPods+"---\n"+service, "", images.WebImage, end, name, "Cluster", Port)
 }
 
 // Exposed is how soon a new Service served its first visitor.

@@ -72,12 +72,6 @@ spec:
           command: [cp, -f, /flannel, /opt/cni/bin/flannel]
           volumeMounts:
             - {name: cni-bin, mountPath: /opt/cni/bin}
-        - name: install-cni
-          image: ghcr.io/flannel-io/flannel:v0.28.11
-          command: [/opt/bin/install-conf, /etc/kube-flannel/cni-conf.json, /etc/cni/net.d/10-flannel.conflist]
-          volumeMounts:
-            - {name: cni-conf, mountPath: /etc/cni/net.d}
-            - {name: config, mountPath: /etc/kube-flannel}
       containers:
         - name: kube-flannel
           image: ghcr.io/flannel-io/flannel:v0.28.11
@@ -96,12 +90,22 @@ spec:
             httpGet: {host: 127.0.0.1, port: 10253, path: /healthz}
             initialDelaySeconds: 10
             periodSeconds: 30
+          # The node is Ready once it has this file. Before flannel has written subnet.env,
+          # its first pods would fail and wait 15 s for their next try.
+          lifecycle:
+            postStart:
+              exec:
+                command:
+                  - /bin/sh
+                  - -c
+                  - n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
           resources:
             requests: {cpu: 100m, memory: 50Mi}
           securityContext:
             capabilities: {add: [NET_ADMIN, NET_RAW]}
           volumeMounts:
             - {name: run, mountPath: /run/flannel}
+            - {name: cni-conf, mountPath: /etc/cni/net.d}
             - {name: config, mountPath: /etc/kube-flannel}
             - {name: xtables-lock, mountPath: /run/xtables.lock}
       volumes:

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
+)
+
+func TestBakeVerify(t *testing.T) {
+	mirror, lock := mirrorOf(t, map[string]string{"kubelet": "a kubelet", cluster.AllImages: "an archive"})
+	file, root := writeLock(t, lock), emptyRoot(t)
+	// The archive of images is on no mirror.
+	archive := cluster.AllImages + "-" + runtime.GOARCH
+	if err := os.Rename(filepath.Join(mirror, "dl.example.net/v1", archive), filepath.Join(filepath.Dir(file), archive)); err != nil {
+		t.Fatal(err)
+	}
+	kubelet, _ := lock.Find("kubelet")
+	baked := layout.Local.BakedArtifacts() + "/" + kubelet.For(runtime.GOARCH).SHA256
+	verify := func(want int, says string, more ...string) {
+		t.Helper()
+		if code, stdout, stderr := bootstrapRun(t, append([]string{"bake", "--root", root, "--verify", "--lock", file}, more...)...); code != want || !strings.Contains(stdout+stderr, says) {
+			t.Errorf("exit code %d, want %d and %q:\n%s%s", code, want, says, stdout, stderr)
+		}
+	}
+	bake := func() {
+		t.Helper()
+		if code, _, stderr := bootstrapRun(t, "bake", "--root", root, "--lock", file, "--from", mirror, "--clean"); code != 0 {
+			t.Fatalf("exit code %d: %s", code, stderr)
+		}
+	}
+	verify(cli.Data, "/usr/local/bin/bootstrap: the agent is missing")
+	verify(cli.Data, baked+": kubelet is missing")
+	verify(cli.Usage, "--verify writes nothing", "--clean")
+	bake()
+	verify(0, "has all that "+file+" pins")
+	for path, says := range map[string]string{
+		baked: "kubelet has sha256 ", "/etc/machine-id": "a machine id",
+		layout.Local.BakedArtifacts() + "/" + strings.Repeat("a", 64): "the lock file does not pin it",
+	} {
+		if err := os.WriteFile(filepath.Join(root, path), []byte("A KUBELET"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		verify(cli.Data, path+": "+says)
+		bake() // as the remedy says
+		verify(0, "no server's identity")
+	}
+}

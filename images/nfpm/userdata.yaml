@@ -1,0 +1,20 @@
+# images/package.sh lays out what src names.
+name: muster-userdata
+arch: ${ARCH}
+version: ${VERSION}
+section: admin
+maintainer: The muster authors <https://github.com/mustermetal/muster>
+homepage: https://github.com/mustermetal/muster
+license: Apache-2.0
+description: |-
+  writes user-data with which bare-metal servers become a Kubernetes cluster
+  It checks a cluster file, pins what servers install, and renders for cloud-init or Ignition.
+rpm: {buildhost: muster}
+contents:
+  - {src: userdata, dst: /usr/bin/userdata}
+  - {src: usr/share/man/man1/userdata.1.gz, dst: /usr/share/man/man1/}
+  - {src: usr/share/bash-completion/completions/userdata, dst: /usr/share/bash-completion/completions/}
+  - {src: usr/share/fish/vendor_completions.d/userdata.fish, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: usr/share/zsh/site-functions/_userdata, dst: /usr/share/zsh/vendor-completions/, packager: deb}
+  - {src: usr/share/zsh/site-functions/_userdata, dst: /usr/share/zsh/site-functions/, packager: rpm}
+  - {src: usr/share/doc/muster, dst: /usr/share/doc/muster-userdata, type: tree}

@@ -1,0 +1,44 @@
+#!/bin/bash
+# Makes .deb and .rpm of both programs.
+#
+#   images/package.sh DIR ARCH...
+#
+# DIR has the programs as a release names them, such as bootstrap_linux_amd64, also those
+# for this machine, which write the manual pages. The packages go there too.
+set -euo pipefail
+[ $# -gt 1 ] || { sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$0" >&2; exit 64; }
+dir=$(realpath "$1")
+shift
+cd "$(dirname "$0")/.."
+umask 022
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+
+# The commit gives version and dates, so that its packages have the same bytes everywhere.
+git() { command git -c safe.directory="$PWD" "$@"; }
+SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
+VERSION=$(git describe --tags --exact-match --match 'v*' 2>/dev/null || date -u -d "@$SOURCE_DATE_EPOCH" +0.0.0-git%Y%m%d%H%M%S)
+export SOURCE_DATE_EPOCH VERSION
+
+echo "package: compiling nfpm from its pinned source (cold: about a minute)" >&2
+env CGO_ENABLED=0 GOFLAGS= go -C images/nfpm build -o "$stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
+lay() { for program in bootstrap userdata; do install -m 755 "$dir/${program}_linux_$1" "$stage/$program"; done; }
+lay "$(go env GOHOSTARCH)"
+DESTDIR=$stage PREFIX=/usr images/install.sh "$stage" 2>/dev/null
+gzip -9n "$stage"/usr/share/man/*/*
+# Not containerd.service and kubelet.service: other packages have these names. The agent writes them.
+install -D -m 644 -t "$stage/units" units/muster*.service units/kubeadm-*.service
+(cd "$stage/units" && printf 'disable %s\n' *) >"$stage/20-muster.preset"
+cp -r images/disk.sh images/disk "$stage"
+chmod -R u=rwX,go=rX "$stage"
+
+nfpm=$PWD/images/nfpm
+cd "$stage"
+for arch; do
+	lay "$arch"
+	for package in bootstrap userdata; do
+		for format in deb rpm; do
+			ARCH=$arch ./nfpm package --config "$nfpm/$package.yaml" --packager "$format" --target "$dir/muster-${package}_linux_$arch.$format" >/dev/null
+		done
+	done
+done

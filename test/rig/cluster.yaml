@@ -69,7 +69,12 @@ spec:
 {{- end}}
     # The host's cgroups may be of version 1, which kubeadm and kubelet refuse.
     ignorePreflightErrors: [SystemVerification]
-    kubelet: {failCgroupV1: false}
+    kubelet:
+      failCgroupV1: false
+      # Images lie on the host's disk, of which a large share may be used by others.
+      imageGCHighThresholdPercent: 100
+      evictionHard: {imagefs.available: 1Gi}
+      mergeDefaultEvictionSettings: true
     kubeProxy:
       mode: nftables
 {{- if .C.Public}}

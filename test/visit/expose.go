@@ -129,8 +129,10 @@ func (s Service) Expose(ctx context.Context, r *rig.Rig) (Exposed, error) {
 	return e, err
 }
 
-// FirstAnswer visits until there is an answer.
+// FirstAnswer visits until there is an answer, ten minutes at most.
 func FirstAnswer(ctx context.Context, r *rig.Rig, at netip.AddrPort) (Answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
 	v := Start(ctx, r.RouterNamespace(), netip.Addr{}, at)
 	defer v.Stop()
 	var first Answer

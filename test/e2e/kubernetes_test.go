@@ -78,7 +78,7 @@ func TestKubernetesIsRolledBack(t *testing.T) {
 	const pod = "pgrep -x kube-proxy"
 	before := c.sh(first, pod)
 	c.sh(first, "rm "+layout.KubernetesUpgrade+"; systemctl restart muster") // as the runbook says
-	held("kubelet "+good.Version+" has not reported", good.Version)
+	held("kubelet", good.Version)                                            // systemd sees it exit while it starts, or the node never reports
 	c.contains(c.sh(first, pod), before)
 }
 

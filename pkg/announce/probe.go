@@ -35,6 +35,9 @@ const withoutEtcd = "?exclude=etcd&exclude=etcd-readiness"
 
 // Prober looks at one API server. It is used by one goroutine at a time.
 type Prober struct {
+	// Rest is how long Watch leaves an API server alone that was ready, if longer than usual.
+	Rest time.Duration
+
 	url, caFile string
 	alone       bool
 	client      *http.Client
@@ -199,8 +202,6 @@ func (p *Prober) Close() {
 // verdict that would shut an open gate too: an agent that restarts finds its address announced.
 func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {
 	defer p.Close()
-	tick := time.NewTicker(probePeriod)
-	defer tick.Stop()
 	gate, inherited := Gate{}, Gate{open: true}
 	first, wasOpen, last := true, false, ""
 	for {
@@ -209,8 +210,12 @@ func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) 
 		if ctx.Err() != nil {
 			return
 		}
+		pause := probePeriod - time.Since(began)
 		if p.alone { // nobody waits for the verdict, so a slow one is left in peace
-			tick.Reset(min(probePeriod+8*time.Since(began), aloneTimeout))
+			pause = min(probePeriod+8*time.Since(began), aloneTimeout)
+		}
+		if verdict == Ready {
+			pause = max(pause, p.Rest)
 		}
 		open := gate.Next(verdict, time.Now())
 		if sure := inherited.Next(verdict, time.Now()) == open; sure && (first || open != wasOpen || why != last) {
@@ -220,7 +225,7 @@ func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) 
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-time.After(pause):
 		}
 	}
 }

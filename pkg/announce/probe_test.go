@@ -221,6 +221,23 @@ func TestWatch(t *testing.T) {
 	<-done
 }
 
+// Only an API server that is ready is left alone.
+func TestWatchRests(t *testing.T) {
+	var asked atomic.Int32
+	url, ca := startAPIServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.RawQuery != "" || asked.Add(1) == 1 {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	ctx, cancel := context.WithTimeout(t.Context(), 5*probePeriod)
+	defer cancel()
+	p := NewProber(url, ca)
+	p.Rest = time.Hour
+	if p.Watch(ctx, func(bool, string) {}); asked.Load() != 2 {
+		t.Errorf("asked %d times, expected once more after the failure", asked.Load())
+	}
+}
+
 // One probe that fails withdraws nothing, not even the first of an agent that has restarted.
 func TestWatchForgivesItsFirstProbe(t *testing.T) {
 	var asked atomic.Int32

@@ -120,14 +120,14 @@ const (
 	database = "directory"
 	// networkLatency is what dqlite derives its timeouts and its heartbeat from: a
 	// leader is given up after about fifteen times as much. Nothing in the directory
-	// is worth more than seconds, and the heartbeat costs: at 50 ms it took the
-	// leader's idle process 0.7 % of a core.
-	networkLatency = 150 * time.Millisecond
+	// is worth more than seconds, and the heartbeat is most of an idle leader's work. Nodes
+	// of the first release, which give up after 2 s, must still hear it: every 450 ms.
+	networkLatency = 300 * time.Millisecond
 	// A few hundred rows: keep little log in memory and on disk.
 	snapshotThreshold, snapshotTrailing = 256, 2048
 	// rolesPeriod is how often the leader of the database replaces a voter that
 	// is away by a spare that is there. Each time, every node opens new connections to all.
-	rolesPeriod = 30 * time.Second
+	rolesPeriod = time.Minute
 )
 
 func (c Config) validate() error {

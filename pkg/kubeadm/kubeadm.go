@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -63,6 +64,8 @@ type Kubeadm struct {
 	// disk when its write returns.
 	WriteThrough func(dirs ...string) error
 	Root         string // "/"; another directory in tests
+	// Kept is the connection to this server's API server; without it every call dials.
+	Kept *kubeapi.Kept
 
 	at      func(private netip.Addr) netip.AddrPort // the API server of this server; nil: its port 6443
 	kubeVIP string                                  // where kube-vip listens; empty: speakers.KubeVIPMetrics

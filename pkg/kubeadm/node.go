@@ -113,7 +113,11 @@ func (k *Kubeadm) admin() (*API, error) {
 	if err != nil {
 		return nil, err
 	}
-	return k.open(layout.AdminConf, at)
+	a, err := kubeapi.Load(k.Root, layout.AdminConf)
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", layout.AdminConf, err)
+	}
+	return &API{k.Kept.API(a.At(at))}, nil
 }
 
 // open is OpenAPI below the root.

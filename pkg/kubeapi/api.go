@@ -46,8 +46,11 @@ func (a Access) At(server netip.AddrPort) Access {
 	return a
 }
 
-// API is a client with these rights.
-func (a Access) API() *API {
+// API is a client with these rights. Every call dials anew: a kept connection would go on
+// speaking to a server that others no longer reach.
+func (a Access) API() *API { return a.client(0) }
+
+func (a Access) client(idle time.Duration) *API {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: a.Roots}
 	if a.Client != nil {
 		c.Certificates = []tls.Certificate{*a.Client}
@@ -55,12 +58,12 @@ func (a Access) API() *API {
 	return &API{base: a.Server, http: &http.Client{
 		Timeout: CallTimeout,
 		Transport: &http.Transport{
-			TLSClientConfig: c,
-			DialContext:     (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
-			// Every call dials anew: a kept connection would go on speaking to a
-			// server that others no longer reach.
-			DisableKeepAlives: true,
-			Proxy:             nil, // the control plane is never behind one
+			TLSClientConfig:     c,
+			DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+			DisableKeepAlives:   idle == 0,
+			IdleConnTimeout:     idle,
+			MaxIdleConnsPerHost: 1,
+			Proxy:               nil, // the control plane is never behind one
 		},
 	}}
 }

@@ -2,18 +2,31 @@ package machine
 
 import (
 	"context"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/announce"
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 // health probes this server's API server by the same rule as the speaker.
-type health struct{}
+type health struct{ rest time.Duration }
 
-func (health) Watch(ctx context.Context, url, caFile string) <-chan bool {
+// healthFor asks a healthy one less often where muster's own speaker watches it too: that
+// takes the route away, and only clients on this server wait for the address to leave lo.
+func healthFor(spec cluster.Spec) health {
+	if spec.Network.BGP.ControlPlane == cluster.SpeakerBuiltin {
+		return health{rest: 2 * time.Second}
+	}
+	return health{}
+}
+
+func (h health) Watch(ctx context.Context, url, caFile string) <-chan bool {
 	out := make(chan bool)
 	go func() {
 		defer close(out)
-		announce.NewProber(url, caFile).Watch(ctx, changes(func(open bool) {
+		prober := announce.NewProber(url, caFile)
+		prober.Rest = h.rest
+		prober.Watch(ctx, changes(func(open bool) {
 			select {
 			case out <- open:
 			case <-ctx.Done():

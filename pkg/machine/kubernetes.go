@@ -11,6 +11,7 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
 	"github.com/mustermetal/muster/pkg/kubeadm"
+	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -21,7 +22,7 @@ import (
 type kubernetes struct{ *kubeadm.Kubeadm }
 
 func newKubernetes(c cluster.Cluster, units *systemd.Manager, journal *durable.Journal) kubernetes {
-	return kubernetes{&kubeadm.Kubeadm{Cluster: c, Units: units, Journal: journal, Write: durable.WriteFile, Flush: durable.Flush, WriteThrough: durable.WriteThrough, Root: "/"}}
+	return kubernetes{&kubeadm.Kubeadm{Cluster: c, Units: units, Journal: journal, Write: durable.WriteFile, Flush: durable.Flush, WriteThrough: durable.WriteThrough, Root: "/", Kept: new(kubeapi.Kept)}}
 }
 
 // Resume starts a node, and gives its API server what a revision of the spec says. Without

@@ -74,7 +74,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},
 		Assigner:     newAssigner(c.Spec.Network, log),
 		Speaker:      speaker{units: units, Client: announce.NewClient(layout.AnnounceSock), plan: layout.AnnouncePlan},
-		Health:       health{},
+		Health:       healthFor(c.Spec),
 		Clock:        clock{},
 		Revisions:    revised,
 		Program:      newProgram(c, have, units),

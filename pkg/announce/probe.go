@@ -197,7 +197,7 @@ func (p *Prober) Close() {
 	}
 }
 
-// Watch probes every 500 ms until ctx ends and reports whether the gate is open,
+// Watch probes every 500 ms, or after Rest, until ctx ends and reports whether the gate is open,
 // with the last sentence, each time one of the two changes. The first report waits for a
 // verdict that would shut an open gate too: an agent that restarts finds its address announced.
 func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {

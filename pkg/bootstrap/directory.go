@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/member"
@@ -119,7 +120,7 @@ func (o *ownDirectory) takeTurn(ctx context.Context, what string) (agent.JoinTur
 // giveBack ends this server's turn to join, also when ctx has ended. One that cannot be
 // given back is taken over by the next.
 func (o *ownDirectory) giveBack(ctx context.Context, turn agent.JoinTurn) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastPause)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 12*time.Second) // outlasts an election
 	defer cancel()
 	if err := o.db.ReleaseJoin(ctx, o.self.Inst, turn.Token); err != nil {
 		o.log.Warn("giving the turn to join back", "error", err)

@@ -138,7 +138,7 @@ func TestRemadeFirstNodeIsNotBelieved(t *testing.T) {
 			}
 			test.make(t, hosts[0])
 			// For as long as the experiment showed other answers, and more.
-			for began := time.Now(); time.Since(began) < 8*time.Second; {
+			for began := time.Now(); time.Since(began) < 50*networkLatency; {
 				for _, h := range hosts[1:] {
 					members, err := h.client.Members(deadline(t))
 					if err == nil && len(members) != 3 {

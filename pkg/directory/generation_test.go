@@ -201,8 +201,8 @@ func TestOldMajorityDoesNotTouchTheNextGeneration(t *testing.T) {
 	if _, err := hosts[1].client.ClaimRole(deadline(t), late); err != nil {
 		t.Fatalf("the old majority does not write: %v", err)
 	}
-	// For longer than raft needed to overwrite a wiped first node (5 to 6 s).
-	for began := time.Now(); time.Since(began) < 8*time.Second; {
+	// For longer than raft needed to overwrite a wiped first node (40 latencies).
+	for began := time.Now(); time.Since(began) < 50*networkLatency; {
 		if got := names(t, hosts[0]); got != "server01 server02 server03 server07" {
 			t.Fatalf("generation 1 says %s", got)
 		}

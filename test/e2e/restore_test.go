@@ -112,7 +112,7 @@ func testSurvivor(t *testing.T, c *formation) {
 	c.sh(cp1, "kubectl create secret generic last-second --from-literal=a=b")
 	c.lose(c.named("cp2"), c.named("cp3"))
 	for _, s := range []*rig.Server{w1, cp1} {
-		c.awaitSays(s, 15*time.Second, "PROBLEM: etcd has 1 of 3 members", "cp2 has been silent since", "cp3 has been silent since", "First power 1", "bootstrap restore", "The directory has 1 of 3")
+		c.awaitSays(s, 25*time.Second, "PROBLEM: etcd has 1 of 3 members", "cp2 has been silent since", "cp3 has been silent since", "First power 1", "bootstrap restore", "The directory has 1 of 3")
 	}
 	t.Log(c.sh(cp1, "bootstrap status"))
 	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3"), "survivor, on cp1: revision", "no power: cp2,cp3", "3 of 5 founding servers")

@@ -41,6 +41,7 @@ while [ $# -gt 0 ]; do
 	case $1 in
 	-h | --help) usage; exit ;;
 	--unpack) unpack=yes ;;
+	--*=*) set -- "" "${1%%=*}" "${1#*=}" "${@:2}" ;;
 	--lock | --from | --formats | --suite | --arch | --agent | --user-data | --packages | --overlay | --cmdline | --debian)
 		[ $# -gt 1 ] || die 64 "$1 needs a value; see --help"
 		name=${1#--}
@@ -60,8 +61,8 @@ amd64) serial=ttyS0 efi=x86_64-efi loader=BOOTX64.EFI ;;
 arm64) serial=ttyAMA0 efi=arm64-efi loader=BOOTAA64.EFI ;;
 *) die 64 "--arch $arch: expected amd64 or arm64" ;;
 esac
-for path in "$lock" "$from" "$agent" "$user_data" "$overlay"; do
-	[ -z "$path" ] || [ -e "$path" ] || die 64 "$path does not exist"
+for name in lock from agent user_data overlay; do
+	[ -z "${!name}" ] || [ -e "${!name}" ] || die 64 "--${name/_/-}: ${!name} does not exist"
 done
 [ -z "$unpack" ] || [ -n "$lock" ] || die 64 "--unpack unpacks what a lock file pins; add --lock FILE"
 [ "$(id -u)" = 0 ] || die 77 "files in the image have owners, which only root can give them; run it with sudo"

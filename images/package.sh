@@ -30,6 +30,7 @@ gzip -9n "$stage"/usr/share/man/*/*
 install -D -m 644 -t "$stage/units" units/muster*.service units/kubeadm-*.service
 (cd "$stage/units" && printf 'disable %s\n' *) >"$stage/20-muster.preset"
 cp -r images/disk.sh images/disk "$stage"
+cp LICENSE "$stage/usr/share/doc/muster/copyright"
 chmod -R u=rwX,go=rX "$stage"
 
 nfpm=$PWD/images/nfpm

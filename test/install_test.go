@@ -115,7 +115,7 @@ func TestDiskRefuses(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	for args, says := range map[string]string{
 		"--formats iso": "expected some of raw,qcow2,tar,ipxe", "--suite sid": "expected bookworm or trixie", "--arch riscv64": "expected amd64 or arm64",
-		"--lock /nowhere": "/nowhere does not exist", "--lock": "needs a value", "--size 1": "no flag --size", "other": "two directories",
+		"--lock=/nowhere": "--lock: /nowhere does not exist", "--lock": "needs a value", "--size 1": "no flag --size", "other": "two directories",
 	} {
 		cmd := exec.CommandContext(t.Context(), "../images/disk.sh", append([]string{out}, strings.Fields(args)...)...)
 		said, _ := cmd.CombinedOutput()

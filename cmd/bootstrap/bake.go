@@ -144,6 +144,11 @@ func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cl
 	}
 	if pins != nil {
 		fmt.Fprintf(stdout, "the image has all that %s pins\n", o.lock)
+	} else {
+		fmt.Fprintln(stdout, "its programs are not compared; that needs --lock")
+	}
+	if _, err := os.Lstat(filepath.Join(o.Root, layout.ClusterFile)); err == nil {
+		fmt.Fprintf(stdout, "it has the user-data of a cluster, with the secret: %s\n", layout.ClusterFile)
 	}
 	_, err = fmt.Fprintln(stdout, "the image has no server's identity")
 	return err

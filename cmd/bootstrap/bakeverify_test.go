@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,9 +16,16 @@ import (
 func TestBakeVerify(t *testing.T) {
 	mirror, lock := mirrorOf(t, map[string]string{"kubelet": "a kubelet", cluster.AllImages: "an archive"})
 	file, root := writeLock(t, lock), emptyRoot(t)
-	// The archive of images is on no mirror.
+	// The archive of images is on no mirror, and not in a fresh clone.
 	archive := cluster.AllImages + "-" + runtime.GOARCH
-	if err := os.Rename(filepath.Join(mirror, "dl.example.net/v1", archive), filepath.Join(filepath.Dir(file), archive)); err != nil {
+	aside := filepath.Join(t.TempDir(), archive)
+	if err := os.Rename(filepath.Join(mirror, "dl.example.net/v1", archive), aside); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, stderr := bootstrapRun(t, "bake", "--root", emptyRoot(t), "--lock", file, "--from", mirror); !strings.Contains(stderr, "userdata lock --images writes") {
+		t.Errorf("without the archive: %s", stderr)
+	}
+	if err := os.Rename(aside, filepath.Join(filepath.Dir(file), archive)); err != nil {
 		t.Fatal(err)
 	}
 	kubelet, _ := lock.Find("kubelet")
@@ -35,6 +43,7 @@ func TestBakeVerify(t *testing.T) {
 		}
 	}
 	verify(cli.Data, "/usr/local/bin/bootstrap: the agent is missing")
+	verify(cli.Data, "muster.service: the agent's unit is missing")
 	verify(cli.Data, baked+": kubelet is missing")
 	verify(cli.Usage, "--verify writes nothing", "--clean")
 	bake()
@@ -50,4 +59,8 @@ func TestBakeVerify(t *testing.T) {
 		bake() // as the remedy says
 		verify(0, "no server's identity")
 	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(root+layout.ClusterFile), 0o755), os.WriteFile(root+layout.ClusterFile, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	verify(0, "with the secret")
 }

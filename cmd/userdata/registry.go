@@ -52,7 +52,7 @@ func (r *resolution) image(ctx context.Context, url string) (cluster.Digest, err
 // (docker login), or as a file, from a mirror or a directory.
 func (r *resolution) manifest(ctx context.Context, url string) ([]byte, error) {
 	registry, _, _ := strings.Cut(r.artifact.Image, "/")
-	if r.source.from != "" || !strings.HasPrefix(url, "https://"+registry+"/v2/") {
+	if r.source.registry == "" && r.source.from != "" || !strings.HasPrefix(url, "https://"+registry+"/v2/") {
 		body, err := r.source.open(ctx, url)
 		if err != nil {
 			return nil, err

@@ -13,6 +13,7 @@ description: |-
 overrides:
   deb:
     recommends: [conntrack, ethtool, iproute2, iptables, nftables, socat]
+    suggests: [dosfstools, fdisk, mmdebstrap, mtools, qemu-utils, zstd] # for disk.sh
   rpm:
     recommends: [conntrack-tools, ethtool, iproute, iptables, nftables, socat]
 rpm: {buildhost: muster}

@@ -75,15 +75,18 @@ func Bake(ctx context.Context, o Options) (Report, error) {
 		if same, err := isRunningRoot(o.Root); err != nil || same {
 			return r, errors.Join(err, errors.New("--clean would remove the identity of this running system; bake a mounted copy of the root, or clean up by hand as listed"))
 		}
-		if r.Removed, err = clean(root); err != nil {
-			return r, err
-		}
 	}
 	if r.Findings, err = inspect(root); err != nil {
 		return r, err
 	}
+	r.Findings = slices.DeleteFunc(r.Findings, func(f Finding) bool { return o.Clean && f.Removable })
 	if len(r.Findings) > 0 && !o.Force {
 		return r, &IdentityError{r.Findings}
+	}
+	if o.Clean { // not before: it may be a server's disk, mounted by mistake
+		if r.Removed, err = clean(root); err != nil {
+			return r, err
+		}
 	}
 	l := layer{ctx: ctx, root: root, prefix: cmp.Or(o.Prefix, layout.Local), report: &r}
 	if err := l.agent(o.Agent); err != nil {

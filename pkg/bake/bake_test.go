@@ -251,6 +251,16 @@ func TestBakeRefusesIdentity(t *testing.T) {
 	}
 }
 
+// The disk of a member, mounted by mistake, loses nothing.
+func TestCleanRefusesFirst(t *testing.T) {
+	root := newRoot(t)
+	write(t, root, map[string]string{"etc/ssh/ssh_host_ed25519_key": "x", "var/lib/etcd/member/wal/0.wal": "x"})
+	_, err := Bake(t.Context(), Options{Root: root, Clean: true})
+	if _, gone := os.Stat(filepath.Join(root, "etc/ssh/ssh_host_ed25519_key")); err == nil || gone != nil {
+		t.Errorf("Bake: %v; the host key: %v", err, gone)
+	}
+}
+
 func TestNoIdentity(t *testing.T) {
 	for name, files := range map[string]map[string]string{
 		"uninitialized": {"etc/machine-id": "uninitialized\n"},

@@ -14,7 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// Verify lists what keeps a root from being a good image: a server's identity, no agent, and
+// Verify lists what keeps a root from being a good image: a server's identity, no agent or unit, and
 // where it differs from the pins of a lock file. With nil pins it compares none. It writes nothing.
 func Verify(ctx context.Context, dir string, prefix layout.Prefix, pins []cluster.Pin) ([]Finding, error) {
 	root, err := open(dir)
@@ -27,8 +27,10 @@ func Verify(ctx context.Context, dir string, prefix layout.Prefix, pins []cluste
 		return nil, err
 	}
 	l := layer{ctx: ctx, root: root, prefix: cmp.Or(prefix, layout.Local)}
-	if _, err := root.Stat(rel(l.prefix.Agent())); err != nil {
-		findings = append(findings, Finding{Path: l.prefix.Agent(), Says: "the agent is missing", Remedy: "bake the image, or verify with the --prefix that it has"})
+	for _, part := range []struct{ path, name string }{{l.prefix.Agent(), "the agent"}, {layout.UnitDir + "/muster.service", "the agent's unit"}} {
+		if _, err := root.Stat(rel(part.path)); err != nil {
+			findings = append(findings, Finding{Path: part.path, Says: part.name + " is missing", Remedy: "bake the image, or verify with the --prefix that it has"})
+		}
 	}
 	if pins == nil {
 		return findings, nil

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/url"
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/artifact"
@@ -33,6 +35,7 @@ type Pinned struct {
 // Fetch gets them into a directory.
 func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err error) {
 	var pins []cluster.Pin
+	hint := ""
 	for _, pin := range p.Pins {
 		digest := pin.For(arch)
 		if pin.Name == cluster.AgentArtifact {
@@ -51,19 +54,22 @@ func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err
 			if err != nil {
 				return nil, err
 			}
+			if _, err := os.Stat(strings.ReplaceAll(file, "ARCH", arch)); err != nil {
+				hint = "; userdata lock --images writes the archive of images beside the lock file"
+			}
 			pin.URLs = append([]string{(&url.URL{Scheme: "file", Path: file}).String()}, pin.URLs...)
 		}
 		pins, sums = append(pins, pin), append(sums, digest.SHA256)
 	}
 	store := artifact.Store{Dir: dir, Arch: arch, HTTP: toMirrors(), Free: host.Free, Now: time.Now, Log: p.Log}
-	if err := store.Fetch(ctx, pins, func(member.Fetching) {}); err != nil {
-		return nil, err
-	}
 	for _, pin := range pins {
-		// The cache trusts names; an image is made once and read by many.
-		if _, err := store.Path(ctx, pin); err != nil {
-			return nil, fmt.Errorf("%w; bake again", err)
+		// Fetch trusts names, and an image is read by many. This removes what is damaged.
+		if _, err := store.Path(ctx, pin); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			p.Log.Warn("artefact", "error", err)
 		}
+	}
+	if err := store.Fetch(ctx, pins, func(member.Fetching) {}); err != nil {
+		return nil, fmt.Errorf("%w%s", err, hint)
 	}
 	return sums, nil
 }

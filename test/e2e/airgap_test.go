@@ -33,7 +33,7 @@ func TestAirGap(t *testing.T) {
 	spec := rig.Cluster{
 		Servers: 5, ControlPlanes: 3, Services: true, PodNetwork: cluster.PodNetworkFlannel,
 		Artifacts: fmt.Sprintf(`{mirrors: ["%s"], architectures: [amd64], versions: %s}`, site, mirror.Versions),
-		Addons:    fmt.Sprintf("[{name: web, inline: %q}]", visit.Manifest("web", 60*time.Second)),
+		Addons:    fmt.Sprintf("[{name: web, inline: %q}]", strings.Replace(visit.Manifest("web", 60*time.Second), "Policy: Cluster", "Policy: Local", 1)),
 	}
 	t.Log(c.lock(from, spec, "--images", "--registry", mirror.Registry(t, recipe(t))))
 	archives, _ := filepath.Glob(filepath.Join(c.rig.Dir(), "images-*.tar"))
@@ -61,7 +61,7 @@ func TestAirGap(t *testing.T) {
 		}
 		c.sh(s, "dpkg --purge muster-bootstrap muster-userdata && systemctl daemon-reload")
 	}
-	c.kubectl("rollout", "status", "daemonset/web", "--timeout=2m", "--request-timeout=0")
+	c.sh(c.servers[0], "kubectl rollout status daemonset/web --timeout=2m")
 	t.Run("without the packages a worker reboots", func(t *testing.T) {
 		testWorkerReboots(t, c, at, c.servers[3], worker)
 		testSlowPodEnds(t, c, worker)

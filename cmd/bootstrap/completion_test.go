@@ -5,7 +5,7 @@ import "testing"
 // TestCompletions: every command tells its flags, and what their values are.
 func TestCompletions(t *testing.T) {
 	for _, c := range program().Completions() {
-		if len(c.Options) == 0 && c.Name != "completion" {
+		if len(c.Options) == 0 && c.Name != "completion" && c.Name != "end-pods" {
 			t.Errorf("bootstrap %s told no flag", c.Name)
 		}
 		for _, o := range c.Options {

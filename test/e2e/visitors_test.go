@@ -154,5 +154,5 @@ func testFiltered(t *testing.T, c *formation, refused, other netip.Prefix, carri
 	v := c.visit(other)
 	defer v.Stop()
 	c.awaitVisits(v, 10)
-	c.contains(c.sh(carriers[0], "bootstrap status"), "announced from 4 servers") // which is all that they know
+	c.awaitSays(carriers[0], 30*time.Second, "announced from 4 servers") // which is all that they know
 }

@@ -232,9 +232,7 @@ func TestServeLocal(t *testing.T) {
 		t.Errorf("the socket: %v, %v", info.Mode(), err)
 	}
 	code, stdout, stderr := bootstrapRun(t, "status", "--socket", path)
-	// An agent that just started is in the first of its phases, or on the way there.
-	phase := strings.Contains(stdout, string(member.Metadata)) || strings.Contains(stdout, string(member.Identity))
-	if code != 0 || !phase || strings.Count(stdout, "\n") != 2 {
+	if code != 0 || !strings.Contains(stdout, string(member.Metadata)) || strings.Count(stdout, "\n") != 2 {
 		t.Errorf("exit code %d, stdout:\n%s%s", code, stdout, stderr)
 	}
 	stop()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,10 +14,14 @@ import (
 )
 
 // still is a machine on which nothing happens.
-type still struct{ bootstrap.Network }
+type still struct {
+	bootstrap.Network
+	asked func() // for its metadata
+}
 
 func (still) Addresses() ([]netip.Prefix, error) { return nil, nil }
-func (still) Device(ctx context.Context, _ func(error)) (device.Device, error) {
+func (s still) Device(ctx context.Context, _ func(error)) (device.Device, error) {
+	s.asked()
 	<-ctx.Done()
 	return device.Device{}, ctx.Err()
 }
@@ -24,7 +29,9 @@ func (still) Device(ctx context.Context, _ func(error)) (device.Device, error) {
 // Server answers as an agent does that still waits for its metadata.
 func Server(t *testing.T) *bootstrap.Server {
 	t.Helper()
-	a := bootstrap.New(bootstrap.Machine{Log: slog.New(slog.DiscardHandler), Notify: func(string) {}, Now: time.Now, Network: still{}, Metadata: still{}})
+	asked := make(chan struct{})
+	machine := still{asked: sync.OnceFunc(func() { close(asked) })}
+	a := bootstrap.New(bootstrap.Machine{Log: slog.New(slog.DiscardHandler), Notify: func(string) {}, Now: time.Now, Network: machine, Metadata: machine})
 	servers, done := make(chan *bootstrap.Server, 1), make(chan error, 1)
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
@@ -40,5 +47,6 @@ func Server(t *testing.T) *bootstrap.Server {
 			t.Errorf("the agent: %v", err)
 		}
 	})
+	<-asked // it serves before it has entered that phase
 	return <-servers
 }

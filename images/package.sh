@@ -39,7 +39,8 @@ for arch; do
 	lay "$arch"
 	for package in bootstrap userdata; do
 		for format in deb rpm; do
-			ARCH=$arch ./nfpm package --config "$nfpm/$package.yaml" --packager "$format" --target "$dir/muster-${package}_linux_$arch.$format" >/dev/null
+			ARCH=$arch ./nfpm package --config "$nfpm/$package.yaml" --packager "$format" --target "muster-${package}_linux_$arch.$format" >/dev/null
 		done
 	done
 done
+mv ./*.deb ./*.rpm "$dir" # only now, so that an interrupted run leaves none half written

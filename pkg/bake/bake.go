@@ -70,6 +70,10 @@ func Bake(ctx context.Context, o Options) (Report, error) {
 		return r, err
 	}
 	defer root.Close()
+	l := layer{ctx: ctx, root: root, prefix: cmp.Or(o.Prefix, layout.Local), report: &r}
+	if err := checkUserData(o.UserData, l.prefix); err != nil {
+		return r, err
+	}
 	if o.Clean {
 		// The running system's own machine id is in use by every process on it.
 		if same, err := isRunningRoot(o.Root); err != nil || same {
@@ -88,7 +92,6 @@ func Bake(ctx context.Context, o Options) (Report, error) {
 			return r, err
 		}
 	}
-	l := layer{ctx: ctx, root: root, prefix: cmp.Or(o.Prefix, layout.Local), report: &r}
 	if err := l.agent(o.Agent); err != nil {
 		return r, err
 	}

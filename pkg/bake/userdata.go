@@ -12,17 +12,25 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// userData lays the tree of a rendered user-data, links and modes included. Units
-// that are there already are the agent's own, which fit it; they stay.
-func (l layer) userData(dir string) error {
+// checkUserData refuses a directory that is no rendered user-data for this prefix.
+func checkUserData(dir string, prefix layout.Prefix) error {
 	if dir == "" {
 		return nil
 	}
 	if _, err := os.Lstat(filepath.Join(dir, layout.ClusterFile)); err != nil {
 		return fmt.Errorf("the user-data: %w; create the directory with userdata render --format dir --output-dir %s", err, dir)
 	}
-	if _, err := os.Lstat(filepath.Join(dir, l.prefix.Fetch())); err != nil {
-		return fmt.Errorf("the user-data does not match the prefix %s: %w; use the same --prefix for bootstrap bake and userdata render", l.prefix, err)
+	if _, err := os.Lstat(filepath.Join(dir, prefix.Fetch())); err != nil {
+		return fmt.Errorf("the user-data does not match the prefix %s: %w; use the same --prefix for bootstrap bake and userdata render", prefix, err)
+	}
+	return nil
+}
+
+// userData lays the tree of a rendered user-data, links and modes included. Units
+// that are there already are the agent's own, which fit it; they stay.
+func (l layer) userData(dir string) error {
+	if dir == "" {
+		return nil
 	}
 	l.report.Notes = append(l.report.Notes, "the image now contains the cluster secret: anyone who can read the image can add servers")
 	return filepath.WalkDir(dir, func(src string, d fs.DirEntry, err error) error {

@@ -85,9 +85,9 @@ func TestBakeUserDataRefuses(t *testing.T) {
 	if _, err := Bake(t.Context(), other); err == nil || !strings.Contains(err.Error(), "something else is there") {
 		t.Errorf("another link: %v", err)
 	}
-	moved := Options{Root: newRoot(t), UserData: newTree(t), Prefix: layout.Opt}
-	if _, err := Bake(t.Context(), moved); err == nil || !strings.Contains(err.Error(), "does not match the prefix /opt: ") || !strings.Contains(err.Error(), "the same --prefix") {
-		t.Errorf("user-data for another prefix: %v", err)
+	moved := Options{Root: newRoot(t), Units: someUnits, UserData: newTree(t), Prefix: layout.Opt}
+	if r, err := Bake(t.Context(), moved); err == nil || r.Changed != nil || !strings.Contains(err.Error(), "does not match the prefix /opt: ") || !strings.Contains(err.Error(), "the same --prefix") {
+		t.Errorf("user-data for another prefix: %v, after it laid %q", err, r.Changed)
 	}
 	out := Options{Root: newRoot(t), UserData: newTree(t)}
 	write(t, out.Root, map[string]string{"etc/muster": "-> /tmp"})

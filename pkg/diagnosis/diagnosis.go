@@ -102,7 +102,7 @@ func Explains(causes []Cause, server string) bool {
 }
 
 // leavesRest are kinds that are about one part of a server, so its other faults are named, too.
-var leavesRest = []Kind{Routers, Directory, Firewall, "speaker", "controller-manager", "scheduler", "dns", "metadata"}
+var leavesRest = []Kind{Routers, Directory, Firewall, "speaker", "controller-manager", "scheduler", "pod-dns", "dns", "metadata"}
 
 func (d *diagnosis) add(k Kind, about []member.Status, text string) {
 	if text == "" {

@@ -72,6 +72,11 @@ func TestOf(t *testing.T) {
 		{"etcd before a worker", func(s servers) { alone(s); fails(s[:1], "api-server"); fails(s[3:], "kubelet", "endpoint") }, true, "[etcd-no-majority kubelet]", ""},
 		{"during its upgrade", func(s servers) { fails(s[:1], "api-server"); s[0].Upkeep.State = member.UpkeepRunning }, true, "[]", ""},
 		{"one etcd hears no other", func(s servers) { fails(s[2:3], "api-server"); s[2].Health.Etcd.Leader = false }, true, "[etcd-no-leader]", "port 2380"},
+		{"the only etcd hangs", func(s servers) {
+			s[1].Role, s[2].Role, s[0].Health.Etcd.Leader = member.Worker, member.Worker, false
+			fails(s[:1], "api-server")
+		}, true, "[etcd-no-leader]", "a slow disk"},
+		{"no DNS server", func(s servers) { fails(s, "pod-dns") }, true, "[pod-dns]", "cp1, cp2, cp3, w1: "},
 		{"no carrier", func(s servers) { off(s[:3]); fails(s[3:], "link", "endpoint") }, false, "[link]", "w1: "},
 		{"nobody else", func(s servers) { off(s[1:]); s[0].Health.Etcd.Leader = false }, false, "[alone]", "cp1 reaches none of the 3"},
 		{"one address twice", func(s servers) {

@@ -42,8 +42,12 @@ func (d *diagnosis) leaderless(planes []member.Status) {
 		c, fails := failing(s, "api-server")
 		return fails && s.Time.Sub(c.Since) > 2*time.Second && s.Health.Etcd != nil && !etcdOf(s).Down && !etcdOf(s).Leader && !d.explained[s.Name] && !busy(s)
 	})
+	remedy := "Open tcp port 2380 between all control planes"
+	if len(planes) == 1 {
+		remedy = "It is the only member, so look for a slow disk or a busy processor"
+	}
 	if len(without) > 0 {
-		d.add(Leaderless, without, fmt.Sprintf("%s: etcd runs, but has no leader or hangs, so the API server there does not work. Open tcp port 2380 between all control planes; crictl logs $(crictl ps -aql --name etcd) says more.", names(without)))
+		d.add(Leaderless, without, fmt.Sprintf("%s: etcd runs, but has no leader or hangs, so the API server there does not work. %s; crictl logs $(crictl ps -aql --name etcd) says more.", names(without), remedy))
 	}
 }
 

@@ -99,6 +99,7 @@ var checks = []check{
 	{"images", never, Server.images},
 	{"kubelet", often, Server.kubelet},
 	{"pod-network", often, Server.podNetwork},
+	{"pod-dns", often, Server.podDNS},
 	{"etcd", never, Server.etcd},
 	{"api-server", often, Server.apiServer},
 	{"controller-manager", often, Server.controllerManager},

@@ -47,6 +47,8 @@ func TestFiles(t *testing.T) {
 	want(t, s.containerd(ctx), member.CheckFail, "containerd ends again and again")
 	want(t, s.apiServer(ctx), member.CheckFail, "kube-apiserver.yaml is missing")
 	want(t, s.dns(ctx), member.CheckWarn, "no DNS server is set")
+	want(t, s.podDNS(ctx), member.CheckOK, "not checked")
+	lay(t, s, layout.KubeletData+"/config.yaml", "kind: KubeletConfiguration\nresolvConf: /run/resolv.conf\n")
 	lay(t, s, layout.State+"/x", "")
 	var st syscall.Stat_t
 	if err := syscall.Stat(s.Root, &st); err != nil {
@@ -59,6 +61,7 @@ func TestFiles(t *testing.T) {
 	}{
 		{s.writable, "/proc/self/mountinfo", mount + "rw,errors=remount-ro", mount + "ro,errors=remount-ro"},
 		{s.freeMemory, "/proc/meminfo", "MemAvailable: 900000 kB", "MemFree: 1 kB\nMemAvailable:  90000 kB"},
+		{s.podDNS, "/run/resolv.conf", "nameserver 10.0.0.1", "# No DNS servers known.\nsearch ."},
 		{s.forwarding, "/proc/sys/net/ipv4/ip_forward", "1", "0"},
 		{s.connectionTable, "/proc/sys/net/netfilter/nf_conntrack_max", "2000", "1000"},
 	} {

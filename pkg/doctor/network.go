@@ -14,8 +14,10 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -100,14 +102,36 @@ func (s Server) connectionTable(context.Context) member.Check {
 	return ok("%d of %d", count, most)
 }
 
-// dns asks for the root, which no resolver on this server answers by itself.
-func (s Server) dns(ctx context.Context) member.Check {
-	var servers []string
-	for line := range strings.Lines(s.read("/etc/resolv.conf")) {
+func (s Server) nameServers(file string) (servers []string) {
+	for line := range strings.Lines(s.read(file)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
 			servers = append(servers, f[1])
 		}
 	}
+	return servers
+}
+
+// podDNS reads the file that the kubelet hands to CoreDNS, which exits if it names no server.
+func (s Server) podDNS(context.Context) member.Check {
+	if s.Role == member.NoRole {
+		return noNode
+	}
+	var kubelet struct {
+		File string `yaml:"resolvConf"`
+	}
+	if err := yaml.Unmarshal([]byte(s.read(layout.KubeletData+"/config.yaml")), &kubelet); err != nil || kubelet.File == "" {
+		return notChecked("the kubelet's configuration names no resolvConf")
+	}
+	if s.nameServers(kubelet.File) == nil {
+		return fail("CoreDNS cannot start there, and without it pods find no Service by name. Name one in the network's configuration, even one that does not answer; "+
+			"then run kubectl -n kube-system rollout restart deployment coredns.", "%s names no DNS server", kubelet.File)
+	}
+	return ok("%s names a DNS server", kubelet.File)
+}
+
+// dns asks for the root, which no resolver on this server answers by itself.
+func (s Server) dns(ctx context.Context) member.Check {
+	servers := s.nameServers("/etc/resolv.conf")
 	const remedy = "Images cannot be pulled by name, and pods resolve no outside names. Check /etc/resolv.conf, and that server."
 	if servers == nil {
 		return warn(remedy, "no DNS server is set")

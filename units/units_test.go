@@ -342,3 +342,22 @@ func TestKubeletStartsWithoutItsOwnCertificate(t *testing.T) {
 		})
 	}
 }
+
+func TestKubeletStartsWithoutEmptyNetworkRecords(t *testing.T) {
+	_, script, _ := strings.Cut(all(t)[layout.UnitKubelet], "ExecStartPre=-/bin/sh -c '")
+	script, _, _ = strings.Cut(script, "'\n")
+	dir := t.TempDir()
+	for file, text := range map[string]string{"whole": "{}", "torn": "", "lock": ""} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, at := range []string{dir + "/none", dir} {
+		if out, err := exec.Command("/bin/sh", "-c", strings.ReplaceAll(script, "/var/lib/cni", at)).CombinedOutput(); err != nil || len(out) > 0 {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	if left, _ := filepath.Glob(dir + "/*"); !slices.Equal(left, []string{dir + "/lock", dir + "/whole"}) {
+		t.Errorf("left are %v", left)
+	}
+}

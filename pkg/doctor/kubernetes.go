@@ -171,7 +171,11 @@ func (s Server) component(ctx context.Context, name string, port uint16, c clust
 			return ok("it runs")
 		}
 	}
-	return fail("One on another control plane does its work. "+s.whyNot(name), "%s does not run", name)
+	who := "One on another control plane does its work. "
+	if s.Cluster.Spec.Servers.ControlPlanes == 1 {
+		who = "There is no other control plane, so new pods wait. "
+	}
+	return fail(who+s.whyNot(name), "%s does not run", name)
 }
 
 func (s Server) certificates(context.Context) member.Check {

@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages check-arm64 image-test e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
+.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -108,9 +108,13 @@ check-arm64: go ## build the agent for arm64, and run some of its commands in em
 	images/dist.sh --agent arm64 bin
 	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 $(PURE) go test -count=1 -v -run '^TestArm64$$' ./test
 
-image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (an hour or more; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
+image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (about an hour; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
 	test/need.sh machines
 	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(RUN)' ./test/machines
+
+boot-arm64: build check-arm64 ## make a disk for arm64, and boot it in QEMU; needs binfmt_misc
+	test/need.sh arm64
+	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 1h -run TestBootArm64 ./test/machines
 
 fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (8 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e

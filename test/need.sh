@@ -2,7 +2,7 @@
 # Installs the Debian packages that a make target lacks, and says which and why.
 # It looks for the commands themselves, so a machine that has them is not touched.
 #
-#   test/need.sh build|test|e2e|pages|dist|emulation|machines
+#   test/need.sh build|test|e2e|pages|dist|emulation|machines|arm64
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin
@@ -65,11 +65,17 @@ mcopy                     mtools                 their disks
 zstd                      zstd                   their disks
 xorriso                   xorriso                their config drives
 dnsmasq                   dnsmasq-base           one boots from the network
+/usr/share/doc/libfaketime libfaketime           slows their clocks
 ssh                       openssh-client         tests log in"
+arm64="$machines
+arch-test                 arch-test              mmdebstrap asks it whether programs for arm64 run
+qemu-system-aarch64       qemu-system-arm        the machine
+/usr/share/qemu-efi-aarch64/QEMU_EFI.fd qemu-efi-aarch64 its UEFI
+/usr/lib/ipxe/qemu/efi-virtio.rom ipxe-qemu      its network card"
 
 case ${1:-} in
-build | test | e2e | pages | dist | emulation | machines) table=${!1} ;;
-*) echo "usage: test/need.sh build|test|e2e|pages|dist|emulation|machines" >&2; exit 64 ;;
+build | test | e2e | pages | dist | emulation | machines | arm64) table=${!1} ;;
+*) echo "usage: test/need.sh build|test|e2e|pages|dist|emulation|machines|arm64" >&2; exit 64 ;;
 esac
 
 packages=()

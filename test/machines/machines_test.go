@@ -15,28 +15,35 @@ import (
 
 const networkConfig = `version: 2
 ethernets:
-  rack: {match: {name: "en*"}, addresses: [10.99.19.11/24], accept-ra: false, link-local: [], routes: [{to: 0.0.0.0/0, via: 10.99.19.1}]}
+  rack: {match: {name: "en*"}, addresses: [10.99.19.11/24], accept-ra: false, link-local: [], routes: [{to: 0.0.0.0/0, via: 10.99.19.1}],
+    nameservers: {addresses: [10.99.19.1]}}
 `
 
 const networkData = `{"links": [{"id": "rack", "type": "phy", "ethernet_mac_address": "52:54:00:00:19:11"}],
 "networks": [{"id": "private", "link": "rack", "type": "ipv4", "ip_address": "10.99.19.11", "netmask": "255.255.255.0",
-	"routes": [{"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": "10.99.19.1"}]}]}`
+	"routes": [{"network": "0.0.0.0", "netmask": "0.0.0.0", "gateway": "10.99.19.1"}]}],
+"services": [{"type": "dns", "address": "10.99.19.1"}]}`
+
+func noCloud(t *testing.T, userData string) []string {
+	return drive(t, "CIDATA", map[string]string{"user-data": userData, "meta-data": "instance-id: first\nlocal-hostname: first\n", "network-config": networkConfig})
+}
 
 func TestMachines(t *testing.T) {
 	site := newSite(t)
 	site.pin(t)
 	userData := site.render(t)
 	t.Run("bookworm", func(t *testing.T) { // raw, BIOS, NoCloud
+		t.Parallel() // one computes while the other waits
 		r := newRack(t, site, "bookworm")
 		site.bake(t, "bookworm", "raw", r.dir)
 		run(t, "truncate", "-s", "20G", r.dir+"/disk.raw")
-		first := &server{rack: r, name: "first", host: 11, board: 11, more: slices.Concat(disk(r.dir+"/disk.raw", "raw"),
-			drive(t, "CIDATA", map[string]string{"user-data": userData, "meta-data": "instance-id: first\nlocal-hostname: first\n", "network-config": networkConfig}))}
+		first := &server{rack: r, name: "first", host: 11, board: 11, more: slices.Concat(disk(r.dir+"/disk.raw", "raw"), noCloud(t, userData))}
 		testLife(t, first)
-		testNoDefaultRoute(t, first)
+		testBareNetwork(t, first)
 		testClone(t, first)
 	})
 	t.Run("trixie", func(t *testing.T) { // qcow2, UEFI, a config drive; then iPXE
+		t.Parallel()
 		r := newRack(t, site, "trixie")
 		site.bake(t, "trixie", "qcow2", r.dir)
 		run(t, "qemu-img", "resize", r.dir+"/disk.qcow2", "20G")
@@ -54,6 +61,7 @@ func TestMachines(t *testing.T) {
 func testLife(t *testing.T, s *server) {
 	s.on(t)
 	s.serves(t, "first boot")
+	s.says(t, "and CoreDNS too", "curl -sS http://192.168.0.10:9153/metrics", "coredns_build_info")
 	t.Log(s.sh(t, ". /etc/os-release; echo $PRETTY_NAME $(uname -r) $(stat -fc %T /sys/fs/cgroup) $(test -d /sys/firmware/efi && echo UEFI || echo BIOS); bootstrap status"))
 	for what, script := range map[string]string{
 		"units failed":                 "systemctl --failed --no-legend",
@@ -70,8 +78,8 @@ func testLife(t *testing.T, s *server) {
 	began := time.Now()
 	select {
 	case <-s.power.ended:
-		t.Logf("off after %.0f s", time.Since(began).Seconds())
-	case <-time.After(40 * time.Second):
+		t.Logf("off after %.0f s of its own", time.Since(began).Seconds()/slowdown)
+	case <-time.After(40 * time.Second * slowdown):
 		t.Error("the control plane is not off within 40 s")
 		<-s.power.ended
 	}
@@ -82,6 +90,7 @@ func testLife(t *testing.T, s *server) {
 		t.Errorf("the shutdown was not as %s:\n%s", order, said)
 	}
 
+	s.sh(t, "truncate -s 0 /var/lib/cni/flannel/* && sync /var/lib/cni/flannel/*") // as a power loss leaves them, if they are young
 	s.power.kill()
 	s.on(t)
 	s.serves(t, "power loss")
@@ -100,9 +109,11 @@ func (s *server) serves(t *testing.T, after string) {
 	s.says(t, "and it is ready", "journalctl -b -u muster -g 'msg=phase' -n 1", "phase=ready")
 }
 
-func testNoDefaultRoute(t *testing.T, s *server) {
+func testBareNetwork(t *testing.T, s *server) {
 	s.sh(t, "ip route delete default")
 	s.says(t, "without a default route: status says so", "bootstrap status", "Add a default route")
+	s.sh(t, "systemctl stop systemd-resolved; : > /run/systemd/resolve/resolv.conf")
+	s.says(t, "without a DNS server: doctor says so", "bootstrap doctor", "CoreDNS cannot start")
 }
 
 // testClone boots a used disk in other hardware.

@@ -29,16 +29,31 @@ protocol kernel { ipv4 { export where source = RTS_BGP; }; merge paths yes; }
 protocol bgp servers { local ` + router + ` as 65530; neighbor range 10.99.19.0/24 as 65000; passive; error wait time 1, 2; ipv4 { import all; export none; }; }
 `
 
-// rack is a network namespace with a bridge, a router that speaks BGP, DHCP, and a web server.
+// slowdown is how many seconds one of the rack lasts. In real time the timers and probes of an
+// idle control plane fill both emulated processors, and its start drowns in time-outs.
+const slowdown = 6
+
+// rack is a network namespace with a bridge, a router that speaks BGP, DHCP, a DNS that knows no name, and a web server.
 type rack struct {
 	*site
 	netns string
 	dir   string // what the web server has
 	logs  string
+	began time.Time
+}
+
+// slowly is a command that goes by the rack's clock.
+func (r *rack) slowly(t *testing.T, argv ...string) []string {
+	library, _ := filepath.Glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+	if library == nil {
+		t.Fatal("libfaketime is missing; test/need.sh machines installs it")
+	}
+	now := r.began.Add(time.Since(r.began) / slowdown).UTC().Format(time.DateTime)
+	return append([]string{"env", "TZ=UTC", "LD_PRELOAD=" + library[0], "NO_FAKE_STAT=1", fmt.Sprintf("FAKETIME=@%s x%g", now, 1.0/slowdown)}, argv...)
 }
 
 func newRack(t *testing.T, s *site, name string) *rack {
-	r := &rack{site: s, netns: fmt.Sprintf("muster-%s-%d", name, os.Getpid()), dir: t.TempDir(), logs: filepath.Join(s.logs, name)}
+	r := &rack{site: s, netns: fmt.Sprintf("muster-%s-%d", name, os.Getpid()), dir: t.TempDir(), logs: filepath.Join(s.logs, name), began: time.Now()}
 	must(t, os.MkdirAll(r.logs, 0o755))
 	run(t, "ip", "netns", "add", r.netns)
 	t.Cleanup(func() {
@@ -48,8 +63,8 @@ func newRack(t *testing.T, s *site, name string) *rack {
 	run(t, machine.InNetns(r.netns, "sh", "-ec", "ip link set lo up; ip link add rack up type bridge; ip address add "+router+"/24 dev rack; echo 1 > /proc/sys/net/ipv4/ip_forward")...)
 	write(t, filepath.Join(r.dir, "bird.conf"), birdConfig)
 	r.start(t, "bird", "bird", "-f", "-c", filepath.Join(r.dir, "bird.conf"), "-s", filepath.Join(r.dir, "bird.sock"))
-	r.start(t, "dnsmasq", "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--port=0", "--leasefile-ro", "--dhcp-range=10.99.19.0,static",
-		"--dhcp-host="+mac(12)+",10.99.19.12", "--dhcp-boot=http://"+router+"/rack.ipxe")
+	r.start(t, "dnsmasq", "dnsmasq", "--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--address=/#/", "--leasefile-ro", "--dhcp-range=10.99.19.0,static",
+		"--dhcp-host="+mac(12)+",10.99.19.12", "--dhcp-option=option:dns-server,"+router, "--dhcp-boot=http://"+router+"/rack.ipxe")
 	var l net.Listener
 	must(t, fabric.In(machine.NetnsPath(r.netns), func() (err error) {
 		l, err = net.Listen("tcp", router+":80")
@@ -72,7 +87,7 @@ func (r *rack) start(t *testing.T, log string, argv ...string) process {
 	out, err := os.OpenFile(filepath.Join(r.logs, log+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	must(t, err)
 	defer out.Close()
-	argv = machine.InNetns(r.netns, argv...)
+	argv = machine.InNetns(r.netns, r.slowly(t, argv...)...)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	started, ended := make(chan error), make(chan struct{})
@@ -80,7 +95,11 @@ func (r *rack) start(t *testing.T, log string, argv ...string) process {
 		runtime.LockOSThread() // the signal comes when this thread ends
 		defer close(ended)
 		started <- cmd.Start()
-		_ = cmd.Wait() // the log says how
+		if _ = cmd.Wait(); cmd.Process != nil { // the log says how
+			for _, name := range []string{"faketime_shm_", "sem.faketime_sem_"} {
+				_ = os.Remove(fmt.Sprint("/dev/shm/", name, cmd.Process.Pid)) // only one that is killed leaves them
+			}
+		}
 	}()
 	must(t, <-started)
 	p := process{cmd.Process, ended}
@@ -111,8 +130,7 @@ func (s *server) on(t *testing.T) {
 	tap := fmt.Sprint("tap", s.board)
 	run(t, machine.InNetns(s.netns, "sh", "-ec", fmt.Sprintf("ip link show %[1]s || ip tuntap add %[1]s mode tap; ip link set %[1]s up master rack", tap))...)
 	s.power = s.start(t, s.name+".console", slices.Concat(s.qemu, []string{
-		// With more features than Nehalem's, emulation is slower.
-		"-machine", "q35", "-accel", "tcg,thread=multi,tb-size=1024", "-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand,+fsgsbase", "-smp", "2", "-m", "4096",
+		"-accel", "tcg,thread=multi,tb-size=1024", "-smp", "2", "-m", "4096",
 		"-nodefaults", "-no-user-config", "-no-reboot", "-display", "none", "-serial", "stdio", "-uuid", fmt.Sprintf("4c4c4544-0042-3510-8052-b4c04f4d31%d", s.board),
 		"-netdev", "tap,id=rack,script=no,downscript=no,ifname=" + tap, "-device", "virtio-net-pci,netdev=rack,bootindex=2,mac=" + mac(s.board), "-device", "virtio-rng-pci",
 	}, s.more)...)
@@ -161,8 +179,8 @@ func until(t *testing.T, what string, try func() error) {
 	began, look := time.Now(), time.NewTicker(5*time.Second)
 	defer look.Stop()
 	for err := try(); err != nil; err = try() {
-		if time.Since(began) > 20*time.Minute {
-			t.Fatalf("not after 20 minutes: %s: %v", what, err)
+		if time.Since(began) > 15*time.Minute {
+			t.Fatalf("not after 15 minutes: %s: %v", what, err)
 		}
 		<-look.C
 	}

@@ -25,12 +25,13 @@ const userdata, recipe = "../../bin/userdata", "../../images/disk.sh"
 // site is the operator's directory: cluster file, lock file, and all that it pins.
 type site struct {
 	dir, key, cache, logs string
-	qemu                  []string // the command
+	arch                  string
+	qemu                  []string // the command, with board and processor
 	pinned                []string // flags of the recipe
 }
 
 func newSite(t *testing.T) *site {
-	s := &site{dir: t.TempDir(), logs: os.Getenv("MUSTER_MACHINES")}
+	s := &site{dir: t.TempDir(), arch: "amd64", logs: os.Getenv("MUSTER_MACHINES")}
 	if s.logs == "" {
 		t.Skip("MUSTER_MACHINES is not set: make image-test runs this")
 	}
@@ -40,7 +41,8 @@ func newSite(t *testing.T) *site {
 	var err error
 	s.cache, err = images.DefaultCache(os.Getenv("MUSTER_CACHE"))
 	must(t, err)
-	s.qemu = unpackQEMU(t, filepath.Join(s.cache, "qemu-trixie"))
+	// With more features than Nehalem's, emulation is slower.
+	s.qemu = append(unpackQEMU(t, filepath.Join(s.cache, "qemu-trixie")), "-machine", "q35", "-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand,+fsgsbase")
 	write(t, s.path("cluster.yaml"), strings.ReplaceAll(clusterFile, "@KUBERNETES@", images.KubernetesVersion))
 	write(t, s.path("web.yaml"), visit.Manifest("web", 0))
 	write(t, s.path("rack.secret"), base64.StdEncoding.EncodeToString([]byte(strings.Repeat("rack", 8))))
@@ -87,15 +89,16 @@ func (s *site) render(t *testing.T, flags ...string) string {
 func (s *site) bake(t *testing.T, suite, format, out string, flags ...string) {
 	t.Helper()
 	began := time.Now()
-	debian := filepath.Join(s.cache, fmt.Sprintf("disk-%s-%.6x.tar", suite, sha256.Sum256([]byte(run(t, "sh", "-c", "find ../../images/disk* -type f | sort | xargs cat")))))
-	former, _ := filepath.Glob(filepath.Join(s.cache, "disk-"+suite+"-*"))
+	kept := filepath.Join(s.cache, "disk-"+suite+"-"+s.arch)
+	debian := fmt.Sprintf("%s-%.6x.tar", kept, sha256.Sum256([]byte(run(t, "sh", "-c", "find ../../images/disk* -type f | sort | xargs cat"))))
+	former, _ := filepath.Glob(kept + "-*")
 	for _, file := range former {
 		if file != debian {
 			must(t, os.Remove(file))
 		}
 	}
 	sizes := run(t, slices.Concat([]string{
-		recipe, "--suite", suite, "--debian", debian, "--formats", format, "--overlay", s.path("overlay"),
+		recipe, "--arch", s.arch, "--suite", suite, "--debian", debian, "--formats", format, "--overlay", s.path("overlay"),
 		// Without the first, each look at the clock leaves the emulation.
 		"--cmdline", "tsc=reliable mitigations=off", out,
 	}, s.pinned, flags)...)

@@ -43,4 +43,4 @@ for arch; do
 		done
 	done
 done
-mv ./*.deb ./*.rpm "$dir" # only now, so that an interrupted run leaves none half written
+mv ./*.deb ./*.rpm "$dir" # only now, so that a run that fails leaves none

@@ -49,6 +49,8 @@ func TestFiles(t *testing.T) {
 	want(t, s.dns(ctx), member.CheckWarn, "no DNS server is set")
 	want(t, s.podDNS(ctx), member.CheckOK, "not checked")
 	lay(t, s, layout.KubeletData+"/config.yaml", "kind: KubeletConfiguration\nresolvConf: /run/resolv.conf\n")
+	want(t, s.podDNS(ctx), member.CheckWarn, "CoreDNS cannot start")
+	lay(t, s, "/var/log/pods/kube-system_coredns-5-a_1/coredns/3.log", "2026-12-26T05:09:52Z stderr F plugin/forward: no nameservers found\n")
 	lay(t, s, layout.State+"/x", "")
 	var st syscall.Stat_t
 	if err := syscall.Stat(s.Root, &st); err != nil {

@@ -1,12 +1,15 @@
 package doctor
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -122,11 +125,22 @@ func (s Server) podDNS(context.Context) member.Check {
 	if err := yaml.Unmarshal([]byte(s.read(layout.KubeletData+"/config.yaml")), &kubelet); err != nil || kubelet.File == "" {
 		return notChecked("the kubelet's configuration names no resolvConf")
 	}
-	if s.nameServers(kubelet.File) == nil {
-		return fail("CoreDNS cannot start there, and without it pods find no Service by name. Name one in the network's configuration, even one that does not answer; "+
-			"then run kubectl -n kube-system rollout restart deployment coredns.", "%s names no DNS server", kubelet.File)
+	if s.nameServers(kubelet.File) != nil {
+		return ok("%s names a DNS server", kubelet.File)
 	}
-	return ok("%s names a DNS server", kubelet.File)
+	const remedy = "Put a DNS server into the network's configuration, even one that does not answer, but none on lo; " +
+		"then run kubectl -n kube-system rollout restart deployment coredns."
+	// Only its last words prove it: it may run elsewhere, or have a Corefile that forwards nothing.
+	logs, _ := filepath.Glob(s.path("/var/log/pods") + "/kube-system_coredns-*/coredns/*.log")
+	for _, log := range logs {
+		if info, err := os.Stat(log); err != nil || info.Size() > 4096 {
+			continue
+		}
+		if said, _ := os.ReadFile(log); bytes.Contains(said, []byte("no nameservers found")) {
+			return fail("Without it pods find no Service by name. "+remedy, "CoreDNS cannot start, as %s names no DNS server", kubelet.File)
+		}
+	}
+	return warn("CoreDNS cannot start here with kubeadm's Corefile. "+remedy, "%s names no DNS server", kubelet.File)
 }
 
 // dns asks for the root, which no resolver on this server answers by itself.

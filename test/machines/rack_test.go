@@ -29,8 +29,8 @@ protocol kernel { ipv4 { export where source = RTS_BGP; }; merge paths yes; }
 protocol bgp servers { local ` + router + ` as 65530; neighbor range 10.99.19.0/24 as 65000; passive; error wait time 1, 2; ipv4 { import all; export none; }; }
 `
 
-// slowdown is how many seconds one of the rack lasts. In real time the timers and probes of an
-// idle control plane fill both emulated processors, and its start drowns in time-outs.
+// slowdown is how many real seconds a second of the rack lasts. In real time the timers and probes
+// of a control plane fill both emulated processors, and its start drowns in time-outs.
 const slowdown = 6
 
 // rack is a network namespace with a bridge, a router that speaks BGP, DHCP, a DNS that knows no name, and a web server.
@@ -179,8 +179,8 @@ func until(t *testing.T, what string, try func() error) {
 	began, look := time.Now(), time.NewTicker(5*time.Second)
 	defer look.Stop()
 	for err := try(); err != nil; err = try() {
-		if time.Since(began) > 15*time.Minute {
-			t.Fatalf("not after 15 minutes: %s: %v", what, err)
+		if time.Since(began) > 20*time.Minute {
+			t.Fatalf("not after 20 minutes: %s: %v", what, err)
 		}
 		<-look.C
 	}

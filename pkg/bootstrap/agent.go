@@ -186,7 +186,7 @@ func addUpkeep(a *Agent) {
 		session: s, turns: hands.Turns, status: status, kubernetes: a.Kubernetes, server: server.upkeepServer,
 		planeTurn: turn, ips: a.elasticIPs, members: server.statusServer.members, heard: lastHeard{}, touched: map[string]bool{},
 		tasks: []task{
-			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper},
+			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper, renewer: a.certificates},
 			server.caRenewal,
 			&reboot{session: s, status: status, system: hands.System},
 		},

@@ -168,6 +168,15 @@ func (k *certificateKeeper) look(ctx context.Context) (time.Duration, error) {
 	return certificatesEnded, err
 }
 
+// due says that what kubeadm made here waits to be renewed.
+func (k *certificateKeeper) due() bool {
+	if k.certificates == nil {
+		return false
+	}
+	dates, err := k.certificates.Dates()
+	return err == nil && slices.Contains(dates.Upkeep(k.now(), false, k.self.Inst).Steps, plan.RenewMade)
+}
+
 // inTurn does it in this control plane's turn.
 func (k *certificateKeeper) inTurn(ctx context.Context, todo plan.Upkeep) error {
 	return k.turn.take(ctx, errand{kind: "certificates", text: "they are renewed", waits: todo.Waits, do: func(ctx context.Context) error {

@@ -19,6 +19,7 @@ type kubernetesUpgrade struct {
 	programs  Programs
 	upgrades  Upgrades
 	snapshots *snapshotKeeper
+	renewer   *certificateKeeper
 	fetched   bool // another order starts another run of the agent
 }
 
@@ -65,6 +66,9 @@ func (u *kubernetesUpgrade) prepare(ctx context.Context, version string) error {
 	}
 	if err != nil || !u.isControlPlane() {
 		return err
+	}
+	if u.renewer.due() { // kubeadm reads admin.conf once, and fails if that ends while it runs
+		return errors.New("its certificates are renewed first")
 	}
 	if err := u.snapshots.fresh(ctx, 10*time.Minute); err != nil {
 		return fmt.Errorf("it needs a fresh snapshot of etcd: %w", err)

@@ -112,6 +112,21 @@ func TestUpgradeBeginsWhenAllIsWell(t *testing.T) {
 	})
 }
 
+// kubeadm reads admin.conf once, and fails if that ends while it runs.
+func TestUpgradeWaitsForCertificates(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		w.certify(24*time.Hour, "cp1", "cp2", "cp3", "w1", "w2")
+		w.mu.Lock()
+		w.seals.on["cp1"].made = time.Now().Add(2 * time.Hour)
+		w.mu.Unlock()
+		w.named("cp1").skew.Store(int64(time.Hour)) // which holds their renewal up
+		w.order("v1.37.1")
+		w.says(3*time.Minute, "cp1", "upgrade waiting: its certificates are renewed first")
+		w.named("cp1").skew.Store(0)
+		w.does(allUpgraded)
+	})
+}
+
 func TestUpgradeIsInterrupted(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.order("v1.37.1")

@@ -280,3 +280,16 @@ func TestEventsAreBounded(t *testing.T) {
 		t.Errorf("%d events, %v", n, err)
 	}
 }
+
+// An API server that sees its client hang up ends the stream in order, and the client may
+// read that first.
+func TestWatchThatIsGivenUpDoesNotEndWell(t *testing.T) {
+	api := client(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"type":"ADDED","object":{}}`)
+	}))
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	if err := api.Watch(ctx, At("/api/v1/nodes"), "", func(Event) error { cancel(); return nil }); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,6 +1,7 @@
 package kubeapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -77,12 +78,10 @@ func (a *API) Watch(ctx context.Context, p Path, version string, each func(Event
 	return because(ctx, events(res.Body, cancel, each))
 }
 
-// because is the reason for which a watch was given up, if it was.
+// because is the reason for which a watch was given up, if it was: also where its stream
+// ended in order, as an API server ends it when the client hangs up.
 func because(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return cause
-	}
-	return err
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 func events(body io.Reader, cancel context.CancelCauseFunc, each func(Event) error) error {

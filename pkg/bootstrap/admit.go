@@ -90,12 +90,12 @@ func (s *joinServer) AcquireJoin(ctx context.Context, from agent.Caller) (agent.
 // for good while it joined would hold the learner's place for ever.
 func (s *joinServer) dropLearners(ctx context.Context, turn member.Member) error {
 	k := s.kubernetes
-	members, err := k.EtcdMembers(ctx)
+	members, err := k.EtcdLearners(ctx)
 	if err == nil && len(staleLearners(members, turn.Name, turn.Address)) > 0 {
 		// The etcd here may not have heard yet that the learner got its vote. It has
 		// when it has answered a question to the majority.
 		if _, err = k.EtcdHas(ctx, turn.Name, turn.Address); err == nil {
-			members, err = k.EtcdMembers(ctx)
+			members, err = k.EtcdLearners(ctx)
 		}
 	}
 	if err != nil {

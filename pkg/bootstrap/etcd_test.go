@@ -66,6 +66,11 @@ func (s *testServer) EtcdMembers(context.Context) ([]plan.EtcdMember, error) {
 	return out, nil
 }
 
+func (s *testServer) EtcdLearners(ctx context.Context) ([]plan.EtcdMember, error) {
+	members, err := s.EtcdMembers(ctx)
+	return slices.DeleteFunc(members, func(m plan.EtcdMember) bool { return !m.Learner }), err
+}
+
 func (s *testServer) RemoveEtcdMember(_ context.Context, id uint64) error {
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()

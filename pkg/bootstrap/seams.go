@@ -255,9 +255,10 @@ type Etcd interface {
 	// control plane can join. Promoted says it of any node.
 	Votes(ctx context.Context) (bool, error)
 	Promoted(ctx context.Context, node string) (bool, error)
-	// EtcdMembers asks each member for its health too; RemoveEtcdMember of one that is
-	// gone does nothing.
+	// EtcdMembers asks each member for its health too, EtcdLearners none; RemoveEtcdMember
+	// of one that is gone does nothing.
 	EtcdMembers(ctx context.Context) ([]plan.EtcdMember, error)
+	EtcdLearners(ctx context.Context) ([]plan.EtcdMember, error)
 	RemoveEtcdMember(ctx context.Context, id uint64) error
 	// EtcdHas says whether etcd has a member of that name or at that address, as its
 	// majority knows.

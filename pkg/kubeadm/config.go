@@ -256,9 +256,15 @@ func JoinConfig(in JoinInput) ([]byte, error) {
 	if in.Join.ControlPlane {
 		c.ControlPlane = &joinControlPlane{LocalAPIEndpoint: apiEndpoint{AdvertiseAddress: in.Node.Private, BindPort: plan.APIServerPort}}
 	}
-	if in.Bootstrapped {
+	switch {
+	case in.Bootstrapped:
 		// kubelet-start refuses to join a name whose node is Ready.
 		c.SkipPhases = []string{"kubelet-start"}
+	case in.Join.ControlPlane && !in.Finish:
+		// check-etcd waits for every member to answer, for the one that joined last 7 s (see
+		// Votes), and then asks for a majority. That has just stored this join's token, and
+		// etcd takes no member unless all voters have been connected for 5 s.
+		c.SkipPhases = []string{"check-etcd"}
 	}
 	return documents(c)
 }

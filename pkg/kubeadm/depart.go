@@ -46,6 +46,17 @@ func (k *Kubeadm) EtcdMembers(ctx context.Context) ([]plan.EtcdMember, error) {
 	return g.members(ctx)
 }
 
+// EtcdLearners lists the members that have no vote, and asks none of them or the others
+// anything: one that has just got its vote would keep the caller waiting (see Votes).
+func (k *Kubeadm) EtcdLearners(ctx context.Context) ([]plan.EtcdMember, error) {
+	g, err := k.etcdGateway()
+	if err != nil {
+		return nil, err
+	}
+	defer g.client.CloseIdleConnections()
+	return g.learners(ctx)
+}
+
 // EtcdHas says whether etcd has a member of a node's name or at its address, learner
 // or voter, as its majority knows at this moment: the one asked may be behind.
 func (k *Kubeadm) EtcdHas(ctx context.Context, node string, address netip.Addr) (bool, error) {
@@ -107,6 +118,32 @@ func peerAddress(urls []string) (at netip.Addr) {
 	return at
 }
 
+func (x etcdMember) read() (plan.EtcdMember, error) {
+	id, err := strconv.ParseUint(x.ID, 10, 64)
+	if err != nil {
+		return plan.EtcdMember{}, fmt.Errorf("reading etcd's members: the id %q is no number", x.ID)
+	}
+	return plan.EtcdMember{ID: id, Name: x.Name, Address: peerAddress(x.PeerURLs), Learner: x.IsLearner}, nil
+}
+
+func (g etcdGateway) learners(ctx context.Context) ([]plan.EtcdMember, error) {
+	list, err := g.list(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	var out []plan.EtcdMember
+	for _, x := range list {
+		m, err := x.read()
+		if err != nil {
+			return nil, err
+		}
+		if m.Learner {
+			out = append(out, m)
+		}
+	}
+	return out, nil
+}
+
 func (g etcdGateway) members(ctx context.Context) ([]plan.EtcdMember, error) {
 	list, err := g.list(ctx, false)
 	if err != nil {
@@ -114,11 +151,10 @@ func (g etcdGateway) members(ctx context.Context) ([]plan.EtcdMember, error) {
 	}
 	out := make([]plan.EtcdMember, 0, len(list))
 	for _, x := range list {
-		id, err := strconv.ParseUint(x.ID, 10, 64)
+		m, err := x.read()
 		if err != nil {
-			return nil, fmt.Errorf("reading etcd's members: the id %q is no number", x.ID)
+			return nil, err
 		}
-		m := plan.EtcdMember{ID: id, Name: x.Name, Address: peerAddress(x.PeerURLs), Learner: x.IsLearner}
 		for _, at := range x.ClientURLs {
 			answers, healthy, full := g.health(ctx, at)
 			m.Answers, m.Healthy, m.Full = m.Answers || answers, m.Healthy || healthy, m.Full || full

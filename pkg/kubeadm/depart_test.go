@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,6 +82,17 @@ func TestEtcdMembers(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 		t.Errorf("members (-want +got):\n%s", diff)
+	}
+}
+
+// The next control plane waits for this list, and the last one's etcd may not answer yet.
+func TestEtcdLearners(t *testing.T) {
+	g, _ := etcdFake(t, false, false)
+	asked := 0
+	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GetConn: func(string) { asked++ }})
+	got, err := g.learners(ctx)
+	if want := []plan.EtcdMember{{ID: 3, Address: netip.MustParseAddr("10.0.0.3"), Learner: true}}; err != nil || !slices.Equal(got, want) || asked != 1 {
+		t.Errorf("got %v, %v after %d requests; want %v after one", got, err, asked, want)
 	}
 }
 

@@ -45,7 +45,6 @@ var joinPoints = []point{
 	{"kubeadm join begun", journaled(kubeadm.StepJoin, durable.Started)},
 	{"join: preflight done", says(layout.UnitKubeadmJoin, "[certs] Using certificateDir")},
 	{"join: last manifest but etcd's", says(layout.UnitKubeadmJoin, `[control-plane] Creating static Pod manifest for "kube-scheduler"`)},
-	{"join: check-etcd", says(layout.UnitKubeadmJoin, "[check-etcd] Checking")},
 	{"join: kubelet started", says(layout.UnitKubeadmJoin, "[kubelet-start] Starting the kubelet")},
 	{"join: learner added", says(layout.UnitKubeadmJoin, "[etcd] Announced new etcd member")},
 	{"join: learner has data", appears(layout.EtcdData + "/member/wal")},

@@ -17,6 +17,8 @@ nodeRegistration:
     - name: node-ip
       value: 10.99.14.11
   taints: []
+skipPhases:
+  - check-etcd
 patches:
   directory: /etc/kubernetes/patches
 timeouts:

@@ -24,6 +24,8 @@ nodeRegistration:
       effect: NoSchedule
     - key: new
       effect: NoExecute
+skipPhases:
+  - check-etcd
 patches:
   directory: /etc/kubernetes/patches
 timeouts:

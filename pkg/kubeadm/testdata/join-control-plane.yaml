@@ -16,6 +16,8 @@ nodeRegistration:
   kubeletExtraArgs:
     - name: node-ip
       value: 10.99.14.11
+skipPhases:
+  - check-etcd
 patches:
   directory: /etc/kubernetes/patches
 timeouts:

@@ -9,6 +9,15 @@ if [ ! -e /sys/fs/cgroup/cgroup.controllers ]; then
 	for c in /sys/fs/cgroup/*/; do
 		mount -o remount,bind,rw,nosuid,nodev,noexec "$c" || echo "rig-init: $c stays read-only"
 	done
+	# systemd removes the cgroup of a slice from a hierarchy that no unit in it uses, also
+	# while the kubelet makes a pod's in it, who then tries again 10 to 15 s later. It cannot
+	# remove a mount point.
+	for c in /sys/fs/cgroup/devices /sys/fs/cgroup/blkio; do
+		for class in burstable besteffort; do
+			keep=$c/kubepods.slice/kubepods-$class.slice/keep
+			[ -d $c ] && mkdir -p $keep && mount -t tmpfs -o ro,size=4k keep $keep
+		done
+	done
 fi
 # The kubelet wants these values and would write them, to the whole host. Give it
 # files that hold them.

@@ -30,8 +30,8 @@ func (c Contents) cloudConfig() string {
 	for _, f := range c.Files {
 		f.writeYAML(&b)
 	}
+	// systemctl enable has systemd read its units again.
 	fmt.Fprintf(&b, `runcmd:
-- [systemctl, daemon-reload]
 - [systemctl, enable, %s]
 - [systemctl, start, --no-block, %s]
 `, strings.Join(c.Enable, ", "), c.Enable[len(c.Enable)-1])

@@ -39,7 +39,7 @@ put() { # MODE PATH COMMAND: what the command makes of the input, whole or not a
 	b.WriteString(`name=$(uname -n)
 grep -Eq "[[:space:]]$name([[:space:]]|\$)" /etc/hosts || echo "127.0.1.1 $name" >>/etc/hosts
 `)
-	fmt.Fprintf(&b, "systemctl daemon-reload\nsystemctl enable %s\nsystemctl start --no-block %s\n",
+	fmt.Fprintf(&b, "systemctl enable %s\nsystemctl start --no-block %s\n",
 		strings.Join(c.Enable, " "), c.Enable[len(c.Enable)-1])
 	return b.String()
 }

@@ -211,7 +211,6 @@ func TestRenderLaysDown(t *testing.T) {
 		t.Errorf("files and permissions (-want +got):\n%s", diff)
 	}
 	wantRun := [][]string{
-		{"systemctl", "daemon-reload"},
 		{"systemctl", "enable", "muster-fetch.service", "muster.service"},
 		{"systemctl", "start", "--no-block", "muster.service"},
 	}

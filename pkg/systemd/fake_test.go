@@ -103,6 +103,17 @@ func (f *fake) GetAllPropertiesContext(_ context.Context, unit string) (map[stri
 	return p, nil
 }
 
+func (f *fake) ListUnitsByPatternsContext(_ context.Context, _, names []string) (list []dbus.UnitStatus, _ error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, name := range names {
+		if f.loaded[name] != "" || f.props[name] != nil {
+			list = append(list, dbus.UnitStatus{Name: name})
+		}
+	}
+	return list, nil
+}
+
 func (f *fake) StopUnitContext(ctx context.Context, name, _ string, done chan<- string) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -34,6 +34,7 @@ type bus interface {
 	ReloadContext(ctx context.Context) error
 	EnableUnitFilesContext(ctx context.Context, files []string, runtime, force bool) (bool, []dbus.EnableUnitFileChange, error)
 	GetAllPropertiesContext(ctx context.Context, unit string) (map[string]any, error)
+	ListUnitsByPatternsContext(ctx context.Context, states, patterns []string) ([]dbus.UnitStatus, error)
 	Pin(ctx context.Context, unit string) (release func())
 	Connected() bool
 	Close()
@@ -122,8 +123,17 @@ func (m *Manager) Install(ctx context.Context, files map[string][]byte) (changed
 }
 
 func (m *Manager) stale(ctx context.Context, files map[string][]byte) (bool, error) {
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		o, err := m.State(ctx, name)
+	c, err := m.bus()
+	if err != nil {
+		return false, err
+	}
+	// A question about any other unit would have systemd read it, to forget it again.
+	inMemory, err := c.ListUnitsByPatternsContext(ctx, nil, slices.Sorted(maps.Keys(files)))
+	if err != nil {
+		return false, fmt.Errorf("asking systemd which units it has read: %w", err)
+	}
+	for _, u := range inMemory {
+		o, err := m.State(ctx, u.Name)
 		if err != nil {
 			return false, err
 		}

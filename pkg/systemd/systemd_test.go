@@ -188,16 +188,25 @@ func TestEnableReloadsOnce(t *testing.T) {
 // A crash between writing a unit and reloading must not leave the old text in
 // force.
 func TestInstallReloadsWhatACrashLeft(t *testing.T) {
-	m, f := withFake(t)
 	text := unit("[Service]")
-	if err := os.WriteFile(filepath.Join(m.dir, "a.service"), text, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := m.Install(t.Context(), map[string][]byte{"a.service": text}); err != nil {
-		t.Fatal(err)
-	}
-	if f.reloads != 1 {
-		t.Errorf("%d reloads, want 1", f.reloads)
+	for _, c := range []struct {
+		knows   string
+		before  func(f *fake)
+		reloads int
+	}{
+		{"the old text", func(f *fake) { f.loaded["a.service"] = "[Unit]" }, 1},
+		{"that there is no such unit", func(f *fake) { f.set("a.service", nil) }, 1},
+		{"the new text", func(f *fake) { f.loaded["a.service"] = string(text) }, 0},
+		{"nothing yet", func(*fake) {}, 0},
+	} {
+		m, f := withFake(t)
+		c.before(f)
+		if err := os.WriteFile(filepath.Join(m.dir, "a.service"), text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.Install(t.Context(), map[string][]byte{"a.service": text}); err != nil || f.reloads != c.reloads {
+			t.Errorf("systemd knows %s: %d reloads, %v; want %d", c.knows, f.reloads, err, c.reloads)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -204,6 +205,13 @@ func (r *registration) acquireJoin(ctx context.Context, d election.Decree) (agen
 
 // claimOwn takes the GO holder's place among the control planes.
 func (r *registration) claimOwn(ctx context.Context, d election.Decree) (member.Role, error) {
+	// It starts in 0.3 s, and kubeadm init would wait for two pauses between attempts.
+	const patience, every = time.Second, 20 * time.Millisecond
+	for until := r.now().Add(patience); !r.directory.answers.Load() && r.now().Before(until); {
+		if err := sleep(ctx, every); err != nil {
+			return member.NoRole, err
+		}
+	}
 	if !r.directory.answers.Load() {
 		if why := r.directory.unanswered.Load(); why != nil {
 			return member.NoRole, *why

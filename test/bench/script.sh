@@ -5,7 +5,6 @@
 set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 echo 1 >/proc/sys/net/ipv4/ip_forward
-systemctl daemon-reload
 systemctl enable kubelet.service
 systemctl start containerd.service
 if [ "$1" = init ]; then

@@ -207,7 +207,7 @@ func (r *registration) acquireJoin(ctx context.Context, d election.Decree) (agen
 func (r *registration) claimOwn(ctx context.Context, d election.Decree) (member.Role, error) {
 	// It starts in 0.3 s, and kubeadm init would wait for two pauses between attempts.
 	const patience, every = time.Second, 20 * time.Millisecond
-	for until := r.now().Add(patience); !r.directory.answers.Load() && r.now().Before(until); {
+	for until := r.now().Add(patience); !r.directory.answers.Load() && r.directory.unanswered.Load() == nil && r.now().Before(until); {
 		if err := sleep(ctx, every); err != nil {
 			return member.NoRole, err
 		}

@@ -263,7 +263,7 @@ func JoinConfig(in JoinInput) ([]byte, error) {
 	case in.Join.ControlPlane && !in.Finish:
 		// check-etcd waits for every member to answer, for the one that joined last 7 s (see
 		// Votes), and then asks for a majority. That has just stored this join's token, and
-		// etcd takes no member unless all voters have been connected for 5 s.
+		// etcd takes no member unless a majority (3.6: every voter) has been connected for 5 s.
 		c.SkipPhases = []string{"check-etcd"}
 	}
 	return documents(c)

@@ -73,7 +73,7 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		switch a.etcd {
 		case "blocks":
 			<-r.Context().Done()
-			return
+			panic(http.ErrAbortHandler) // a return is a 200, which the caller may still read
 		case "failed":
 			http.Error(w, "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed", http.StatusInternalServerError)
 			return
@@ -261,7 +261,7 @@ func TestAlone(t *testing.T) {
 	url, ca := startAPIServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if status.Load() == 0 {
 			<-r.Context().Done()
-			return
+			panic(http.ErrAbortHandler) // a return is a 200, which the caller may still read
 		}
 		w.WriteHeader(int(status.Load()))
 	}))

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 )
@@ -45,17 +46,18 @@ func crowd(t *testing.T, from, to netip.AddrPort, n int) []net.Conn {
 }
 
 // open counts the connections that the other side has not closed.
-func open(t *testing.T, held []net.Conn) (n int) {
+func open(t *testing.T, held []net.Conn) int {
 	t.Helper()
-	for _, c := range held {
-		if err := c.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
-			n++
-		}
+	for range 3 { // on a busy machine a deadline may pass before the read begins
+		held = slices.DeleteFunc(slices.Clone(held), func(c net.Conn) bool {
+			if err := c.SetReadDeadline(time.Now().Add(20 * time.Millisecond)); err != nil {
+				t.Fatal(err)
+			}
+			_, err := io.Copy(io.Discard, c)
+			return !errors.Is(err, os.ErrDeadlineExceeded)
+		})
 	}
-	return n
+	return len(held)
 }
 
 // TestCrowd: one peer holds 400 connections open without a key, and costs neither

@@ -103,7 +103,7 @@ func TestPlatform(t *testing.T) {
 		"of another server": func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write(bytes.ReplaceAll(whole, []byte("68:05:ca:"), []byte("68:05:cb:")))
 		},
-		"silent": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"silent": silent,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -147,7 +147,7 @@ func TestPlatformDamagedCopy(t *testing.T) {
 		t.Errorf("the copy was not written anew: %v, %v", again, err)
 	}
 
-	service.give(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	service.give(silent)
 	ctx, stop := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer stop()
 	if _, err := p.Device(ctx, func(error) {}); !errors.Is(err, context.DeadlineExceeded) {
@@ -286,4 +286,10 @@ func TestMemberStays(t *testing.T) {
 			}
 		}
 	}
+}
+
+// silent never answers. To return would be a 200, which a caller that leaves may still read.
+func silent(_ http.ResponseWriter, r *http.Request) {
+	<-r.Context().Done()
+	panic(http.ErrAbortHandler)
 }

@@ -49,7 +49,7 @@ func (b *revokedFile) read() error {
 	if err != nil {
 		return fmt.Errorf("looking for the revoked instances: %w", err)
 	}
-	if b.seen != nil && os.SameFile(b.seen, info) && b.seen.ModTime().Equal(info.ModTime()) {
+	if b.seen != nil && os.SameFile(b.seen, info) && b.seen.ModTime().Equal(info.ModTime()) && b.seen.Size() == info.Size() {
 		return nil
 	}
 	data, err := os.ReadFile(b.path)

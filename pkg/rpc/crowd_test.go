@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -60,17 +61,18 @@ func TestCrowd(t *testing.T) {
 	if _, err := client(p, keyring(t, ca, callerInst, callerHW)).Status(ctx, agent.Peer{Inst: serverInst, Address: loopback}); err != nil {
 		t.Errorf("another peer: %v", err)
 	}
-	open := 0
-	for _, c := range held {
-		if err := c.SetReadDeadline(time.Now().Add(10 * time.Millisecond)); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
-			open++
-		}
+	// On a busy machine a deadline may pass before the read begins, and a closed one seem open.
+	for try := 0; try < 5 && len(held) > 32; try++ {
+		held = slices.DeleteFunc(slices.Clone(held), func(c net.Conn) bool {
+			if err := c.SetReadDeadline(time.Now().Add(10 * time.Millisecond)); err != nil {
+				t.Fatal(err)
+			}
+			_, err := io.Copy(io.Discard, c)
+			return !errors.Is(err, os.ErrDeadlineExceeded)
+		})
 	}
-	if open > 32 {
-		t.Errorf("%d connections of one peer are open, expected at most 32", open)
+	if len(held) > 32 {
+		t.Errorf("%d connections of one peer are open, expected at most 32", len(held))
 	}
 }
 

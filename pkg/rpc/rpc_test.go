@@ -117,7 +117,7 @@ type server struct {
 	replies [][]byte
 	members []member.Member
 	says    member.Member // Status, instead of the truth
-	hang    chan struct{} // Members waits for it, or for the caller to leave
+	hang    chan struct{} // Members tells it when it begins and when its caller has left, and answers after that
 }
 
 func (s *server) note(from agent.Caller, got any) error {
@@ -142,11 +142,9 @@ func (s *server) Status(context.Context) member.Status {
 
 func (s *server) Members(ctx context.Context) ([]member.Member, error) {
 	if s.hang != nil {
-		select {
-		case <-ctx.Done():
-			close(s.hang)
-		case <-time.After(20 * time.Second):
-		}
+		s.hang <- struct{}{}
+		<-ctx.Done()
+		s.hang <- struct{}{}
 	}
 	return s.members, s.err
 }
@@ -603,16 +601,18 @@ func TestNoTLS(t *testing.T) {
 	}
 }
 
-// TestCallerLeaves: a call ends at its deadline, and the server hears that the
+// TestCallerLeaves: a call ends with its context, and the server hears that the
 // caller is gone.
 func TestCallerLeaves(t *testing.T) {
 	p := newPair(t)
 	p.server.hang = make(chan struct{})
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, err := p.callAgt.Members(ctx, p.peer)
-	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("error %v, expected the deadline", err)
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		<-p.server.hang
+		cancel()
+	}()
+	if _, err := p.callAgt.Members(ctx, p.peer); !errors.Is(err, context.Canceled) {
+		t.Errorf("error %v, expected the end of its context", err)
 	}
 	select {
 	case <-p.server.hang:

@@ -159,7 +159,7 @@ func TestUpload(t *testing.T) {
 		if slow.Load() {
 			io.Copy(io.Discard, r.Body)
 			<-r.Context().Done()
-			return
+			panic(http.ErrAbortHandler) // a return is a 200, which the caller may still read
 		}
 		if puts.Add(1); !strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-HMAC-SHA256 Credential=id/") {
 			t.Error("it is not signed")

@@ -82,20 +82,19 @@ func startAPIServer(t *testing.T, bin string) func(...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	ctx, stop := context.WithCancel(context.Background())
-	var logs bytes.Buffer
 	var started []*exec.Cmd
 	t.Cleanup(func() {
 		stop()
 		for _, cmd := range started {
 			_ = cmd.Wait()
-		}
-		if t.Failed() {
-			text := logs.String()
-			t.Log(text[max(0, len(text)-4000):])
+			if text := fmt.Sprint(cmd.Stderr); t.Failed() {
+				t.Log(text[max(0, len(text)-4000):])
+			}
 		}
 	})
 	run := func(name string, args ...string) {
 		cmd := exec.CommandContext(ctx, filepath.Join(bin, name), args...)
+		var logs bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &logs, &logs
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

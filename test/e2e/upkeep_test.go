@@ -20,7 +20,7 @@ import (
 // Years of a cluster that the first release formed: its agents are exchanged, it gets a patch and
 // a minor version, and its certificates end again and again, while a client asks all the time.
 func TestYears(t *testing.T) {
-	long(t, "two upgrades of five servers, 50 minutes")
+	long(t, "two upgrades of five servers, 45 minutes")
 	versions := []string{images.NextPatch, images.NextMinor}
 	programs, err := released.Programs(t.Context(), recipe(t).Cache, os.Stderr)
 	if err != nil {

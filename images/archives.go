@@ -11,20 +11,26 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/images/oci"
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 const registry = "registry.k8s.io/"
 
-// archives makes oci-KEY/*.tar: one archive of each image that kubeadm names.
+// archives makes oci-KEY/*.tar: one archive of each image that kubeadm or podNetwork: flannel names.
 func (b *builder) archives(ctx context.Context, components, debian string) (string, error) {
-	k := key("3", filepath.Base(components), filepath.Base(debian), b.arch)
+	k := key("4", filepath.Base(components), filepath.Base(debian), b.arch, fmt.Sprint(cluster.FlannelImages()))
 	return b.cache.product(ctx, "oci", k, func(ctx context.Context, dir string) error {
-		return step(ctx, b.cache.log, "write the control plane's container images", func(ctx context.Context) error {
-			images, err := b.controlPlaneImages(filepath.Join(components, "bin"), filepath.Join(debian, "root"))
+		return step(ctx, b.cache.log, "write the container images", func(ctx context.Context) error {
+			bin, root := filepath.Join(components, "bin"), filepath.Join(debian, "root")
+			images, err := b.controlPlaneImages(bin, root)
 			if err != nil {
 				return err
 			}
-			for _, image := range images {
+			flannel, err := b.flannelImages(bin, root)
+			if err != nil {
+				return err
+			}
+			for _, image := range append(images, flannel...) {
 				if err := ctx.Err(); err != nil {
 					return err
 				}

@@ -7,22 +7,19 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
 
 	"github.com/mustermetal/muster/images/oci"
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// flannelDaemon is compiled with the packages of kubernetes, which are there by then: its
-// go.mod holds it to their versions.
 var flannelDaemon = component{
-	name: "flannel", module: "github.com/flannel-io/flannel", version: "v0.28.11", minutes: "1 minute",
+	name: "flannel", module: "github.com/flannel-io/flannel", version: "v0.28.11", dir: sharedModule,
 	programs: map[string]string{"flanneld": "github.com/flannel-io/flannel", "install-conf": "github.com/flannel-io/flannel/cmd/install_conf"},
 }
 
 // flannelPlugin is the last that containernetworking had: flannel's own is no Go module.
 var flannelPlugin = component{
-	name: "flannel-cni", module: "github.com/containernetworking/plugins", version: "v0.9.1", minutes: "1 second",
+	name: "flannel-cni", module: "github.com/containernetworking/plugins", version: "v0.9.1", dir: "flannel-cni",
 	programs: map[string]string{"flannel": "github.com/containernetworking/plugins/plugins/meta/flannel"},
 }
 
@@ -30,41 +27,10 @@ var flannelPlugin = component{
 // one needs a C compiler, others large libraries.
 var flannelWithout = []string{"alloc", "extension", "hostgw", "ipip", "ipsec", "tencentvpc", "udp", "wireguard"}
 
-// flannel makes flannel-KEY/*.tar: archives of the images that podNetwork: flannel names. It
-// is a product of its own, so that a change to it compiles no Kubernetes.
-func (b *builder) flannel(ctx context.Context, debian string) (string, error) {
-	sources, err := treeKey(b.source, append(flannelDaemon.files(), flannelPlugin.files()...)...)
-	if err != nil {
-		return "", err
-	}
-	daemon, plugin := cluster.FlannelImages()
-	k := key("2", runtime.Version(), b.arch, filepath.Base(debian), fmt.Sprint(flannelDaemon, flannelPlugin, flannelWithout, daemon, plugin), sources)
-	return b.cache.product(ctx, "flannel", k, func(ctx context.Context, dir string) error {
-		bin, source := filepath.Join(dir, "bin"), filepath.Join(dir, "source")
-		modfile, err := b.flannelSource(ctx, source)
-		if err != nil {
-			return fmt.Errorf("copying flannel's source: %w", err)
-		}
-		if err := errors.Join(b.compile(ctx, flannelDaemon, bin, "-modfile", modfile), b.compile(ctx, flannelPlugin, bin)); err != nil {
-			return err
-		}
-		images, err := b.flannelImages(bin, filepath.Join(debian, "root"))
-		if err != nil {
-			return err
-		}
-		for _, image := range images {
-			if err := writeArchive(dir, image); err != nil {
-				return err
-			}
-		}
-		return errors.Join(os.RemoveAll(bin), os.RemoveAll(source))
-	})
-}
-
 // flannelSource copies flannel's module to dir, with nothing in the packages that are left
 // out, and returns a go.mod that takes the copy.
 func (b *builder) flannelSource(ctx context.Context, dir string) (modfile string, err error) {
-	component := filepath.Join(b.source, "images/components", flannelDaemon.name)
+	component := filepath.Join(b.source, flannelDaemon.path())
 	module, err := b.moduleDir(ctx, flannelDaemon)
 	if err != nil {
 		return "", err

@@ -17,6 +17,10 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mustermetal/muster/images/screen"
 )
 
 // Options says where to build and what to bake.
@@ -24,7 +28,7 @@ type Options struct {
 	Cache  string    // directory of everything built; must be on a real file system, not overlay
 	Agent  string    // the bootstrap binary to bake; empty gives a root without agent and units
 	Source string    // root of the muster repository; empty: found from the working directory
-	Log    io.Writer // progress, one line for each step begun, still running, done
+	Log    io.Writer // progress
 	// Artifacts is a directory of programs to bake instead of Kubernetes, as
 	// `bootstrap bake --artifacts` takes it; then nothing is compiled, and the image
 	// has no containerd store. Empty: Kubernetes.
@@ -51,21 +55,20 @@ func DefaultCache(fromEnv string) (string, error) {
 	return filepath.Join(dir, "muster"), nil
 }
 
-// Ensure builds whatever of the image is not in the cache yet: cold about ten
-// minutes on two cores, warm below a second. It needs root.
+// Ensure builds whatever of the image is not in the cache yet. It needs root.
 func Ensure(ctx context.Context, o Options) (Image, error) {
 	b, err := newBuilder(o)
 	if err != nil {
 		return Image{}, err
 	}
-	debian, err := b.debian(ctx)
-	if err != nil {
-		return Image{}, err
-	}
 	if o.Artifacts != "" {
+		debian, err := b.debian(ctx)
+		if err != nil {
+			return Image{}, err
+		}
 		return b.bakeOver(ctx, o, Image{Lower: []string{filepath.Join(debian, "root")}})
 	}
-	components, err := b.components(ctx)
+	debian, components, err := b.debianAndComponents(ctx)
 	if err != nil {
 		return Image{}, err
 	}
@@ -90,11 +93,7 @@ func Archives(ctx context.Context, o Options) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	debian, err := b.debian(ctx)
-	if err != nil {
-		return nil, err
-	}
-	components, err := b.components(ctx)
+	debian, components, err := b.debianAndComponents(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -112,11 +111,22 @@ func (b *builder) allArchives(ctx context.Context, components, debian string) ([
 		return nil, err
 	}
 	web, err := b.web(ctx)
-	if err != nil {
-		return nil, err
-	}
-	flannel, err := b.flannel(ctx, debian)
-	return []string{kubernetes, web, flannel}, err
+	return []string{kubernetes, web}, err
+}
+
+// debianAndComponents builds both at once: each spends part of its time on downloads.
+func (b *builder) debianAndComponents(ctx context.Context) (debian, components string, err error) {
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() (err error) {
+		debian, err = b.debian(ctx)
+		return err
+	})
+	both.Go(func() (err error) {
+		components, err = b.components(ctx)
+		return err
+	})
+	err = both.Wait()
+	return debian, components, err
 }
 
 // bakeOver bakes what the options name over an image.
@@ -135,6 +145,7 @@ func (b *builder) bakeOver(ctx context.Context, o Options, image Image) (Image, 
 // builder holds what every step needs.
 type builder struct {
 	cache  cache
+	screen *screen.Screen // the cache logs to it, too
 	source string
 	arch   string // as Go and Debian call it
 }
@@ -167,7 +178,8 @@ func newBuilder(o Options) (*builder, error) {
 	if o.Log == nil {
 		o.Log = io.Discard
 	}
-	return &builder{cache: cache{dir: dir, log: o.Log}, source: source, arch: runtime.GOARCH}, nil
+	s := screen.New(o.Log)
+	return &builder{cache: cache{dir: dir, log: s}, screen: s, source: source, arch: runtime.GOARCH}, nil
 }
 
 // findSource walks up from the working directory to this module's go.mod.

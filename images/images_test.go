@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -16,26 +18,28 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mustermetal/muster/images/screen"
 )
 
 // The versions that the images are named by are those of the pinned sources.
 func TestVersionsArePinned(t *testing.T) {
-	for _, c := range append(slices.Clone(componentList), flannelDaemon, flannelPlugin) {
-		mod, err := os.ReadFile(filepath.Join("components", c.name, "go.mod"))
+	for _, c := range append(slices.Clone(componentList), metalLB) {
+		mod, err := os.ReadFile(filepath.Join("components", c.dir, "go.mod"))
 		if err != nil {
 			t.Error(err)
 			continue
 		}
 		if !strings.Contains(string(mod), c.module+" "+c.version+"\n") {
-			t.Errorf("images/components/%s/go.mod does not require %s %s", c.name, c.module, c.version)
+			t.Errorf("images/components/%s/go.mod does not require %s %s", c.dir, c.module, c.version)
 		}
-		tools, err := os.ReadFile(filepath.Join("components", c.name, "tools.go"))
+		tools, err := os.ReadFile(filepath.Join("components", c.dir, "tools.go"))
 		if err != nil {
 			t.Error(err)
 			continue
 		}
 		for program, pkg := range c.programs {
-			if !strings.Contains(string(tools), fmt.Sprintf("_ %q\n", pkg)) {
+			if !strings.HasPrefix(pkg, "github.com/mustermetal/") && !strings.Contains(string(tools), fmt.Sprintf("_ %q\n", pkg)) {
 				t.Errorf("%s of %s is not kept by its tools.go", program, pkg)
 			}
 		}
@@ -208,9 +212,28 @@ func TestStepSpeaksUp(t *testing.T) {
 			t.Errorf("step: %v", err)
 		}
 		want := "image: compile\n" +
-			"image: compile: still at it after 15 s\n" +
-			"image: compile: still at it after 30 s\n" +
 			"image: compile: failed after 40 s\n"
+		if diff := cmp.Diff(want, log.String()); diff != "" {
+			t.Errorf("log (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestMeter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log, other bytes.Buffer
+		m := newMeter(screen.New(&log), &other, map[string]int64{"a": 10, "b": 15, "c": 1, "d/e": 54, "f": 20})
+		for _, w := range []struct {
+			after time.Duration
+			text  string
+		}{{time.Second, "a\n"}, {59 * time.Second, "b\na.go:1: undefined: x\n"}, {time.Second, "c\nd"}, {119 * time.Second, "/e\n"}, {time.Minute, "f\n"}} {
+			time.Sleep(w.after)
+			fmt.Fprint(m, w.text)
+		}
+		if other.String() != "a.go:1: undefined: x\n" {
+			t.Errorf("the log file has %q, want only the compiler's error", other.String())
+		}
+		want := "image: compiled 25%, about 3 min left\nimage: compiled 80%, about 50 s left\n"
 		if diff := cmp.Diff(want, log.String()); diff != "" {
 			t.Errorf("log (-want +got):\n%s", diff)
 		}
@@ -268,33 +291,41 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// TestFlannelSharesPackages: what flannel and Kubernetes both compile is compiled once, as
-// long as the versions are the same.
-func TestFlannelSharesPackages(t *testing.T) {
-	versions := func(name string) map[string]string {
+// Packages are compiled once only while the modules agree on their versions.
+func TestComponentsSharePackages(t *testing.T) {
+	// versions maps a module to its required version, and to its replacement if it has one.
+	versions := func(name string) map[string][]string {
 		data, err := os.ReadFile(filepath.Join("components", name, "go.mod"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		out := map[string]string{}
-		required, _, _ := strings.Cut(string(data), "\nexclude")
-		for line := range strings.Lines(required) {
-			if f := strings.Fields(strings.TrimPrefix(line, "require ")); len(f) > 1 && strings.HasPrefix(f[1], "v") {
-				out[f[0]] = f[1]
-			}
+		out := map[string][]string{}
+		for _, m := range regexp.MustCompile(`(?m)^\t(\S+)(?: => \S+)? (v\S+)`).FindAllStringSubmatch(string(data), -1) {
+			out[m[1]] = append(out[m[1]], m[2])
 		}
+		// A replacement of a module that is not required changes no package.
+		maps.DeleteFunc(out, func(module string, v []string) bool {
+			return len(v) == 1 && strings.Contains(string(data), "\t"+module+" => ")
+		})
 		return out
 	}
-	flannel := versions(flannelDaemon.name)
+	kubernetes := versions(sharedModule)
+	for module, v := range kubernetes {
+		staging := strings.HasPrefix(module, "k8s.io/") && regexp.MustCompile(`^v0\.[1-9]\d\.`).MatchString(v[0])
+		if want := "v0" + strings.TrimPrefix(KubernetesVersion, "v1"); staging && v[len(v)-1] != want {
+			t.Errorf("Kubernetes is built with %s %s; replace it by %s", module, v[len(v)-1], want)
+		}
+	}
+	if flannelDaemon.dir != sharedModule {
+		t.Errorf("flannel is pinned in %s, not beside Kubernetes", flannelDaemon.dir)
+	}
 	shared := 0
-	for module, version := range versions("kubernetes") {
-		if have := flannel[module]; strings.HasPrefix(module, "k8s.io/") || strings.HasPrefix(module, "golang.org/x/") {
-			if have != "" && have != version {
-				t.Errorf("flannel is built with %s %s, Kubernetes with %s: exclude what is newer in flannel's go.mod, and run go mod tidy", module, have, version)
-			}
-			if have != "" {
-				shared++
-			}
+	for module, v := range versions("containerd") {
+		if kubernetes[module] == nil || module == "k8s.io/cri-api" || module == "go.etcd.io/bbolt" {
+			continue
+		}
+		if shared++; !slices.Equal(v, kubernetes[module]) {
+			t.Errorf("containerd is built with %s %v, Kubernetes with %v: use the same versions in both", module, v, kubernetes[module])
 		}
 	}
 	if shared < 10 {

@@ -8,7 +8,7 @@ import (
 )
 
 var metalLB = component{
-	name: "metallb", module: "go.universe.tf/metallb", version: "v0.16.2", minutes: "3 minutes",
+	name: "metallb", module: "go.universe.tf/metallb", version: "v0.16.2", dir: "metallb",
 	programs: map[string]string{"controller": "go.universe.tf/metallb/controller", "speaker": "go.universe.tf/metallb/speaker"},
 }
 

@@ -35,11 +35,10 @@ func nextComponents(version string) (list []component, tags map[string]string) {
 	kubernetes := componentList[0]
 	kubernetes.version, kubernetes.stamps = version, kubernetesStamps(version)
 	if version == NextPatch {
-		kubernetes.minutes = "1 minute"
 		return []component{kubernetes}, map[string]string{KubernetesVersion: version}
 	}
 	etcd := componentList[slices.IndexFunc(componentList, func(c component) bool { return c.name == "etcd" })]
-	kubernetes.name, etcd.name, etcd.version = "kubernetes-next", "etcd-next", "v3.7.0"
+	kubernetes.dir, etcd.dir, etcd.version = "kubernetes-next", "etcd-next", "v3.7.0"
 	return []component{kubernetes, etcd}, map[string]string{KubernetesVersion: version, etcdTag: "3.7.0-0", corednsVersion: "v1.14.6"}
 }
 
@@ -49,11 +48,7 @@ func EnsureNext(ctx context.Context, o Options, version string) (Next, error) {
 	if err != nil {
 		return Next{}, err
 	}
-	debian, err := b.debian(ctx)
-	if err != nil {
-		return Next{}, err
-	}
-	today, err := b.components(ctx)
+	debian, today, err := b.debianAndComponents(ctx)
 	if err != nil {
 		return Next{}, err
 	}
@@ -94,10 +89,10 @@ func (b *builder) extra(ctx context.Context, name string, list []component, more
 	if err != nil {
 		return "", err
 	}
-	return b.cache.product(ctx, name, key("1", runtime.Version(), b.arch, more, fmt.Sprint(list), sources), func(ctx context.Context, dir string) error {
+	return b.cache.product(ctx, name, key("1", runtime.Version(), b.arch, more, fmt.Sprint(compilerFlags, list), sources), func(ctx context.Context, dir string) error {
 		bin := filepath.Join(dir, "bin")
 		for _, c := range list {
-			if err := b.compile(ctx, c, bin); err != nil {
+			if err := b.compile(ctx, []component{c}, bin); err != nil {
 				return err
 			}
 		}

@@ -9,41 +9,23 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 )
 
-// breath is how often a long step says that it is alive.
-const breath = 15 * time.Second
-
-// step runs work and tells the log of its start, of its life and of its end.
+// step runs work and logs its start, and its end unless that follows at once.
 func step(ctx context.Context, log io.Writer, name string, work func(ctx context.Context) error) error {
 	start := time.Now()
 	seconds := func() int { return int(time.Since(start).Round(time.Second).Seconds()) }
 	fmt.Fprintf(log, "image: %s\n", name)
-	done := make(chan struct{})
-	var alive sync.WaitGroup
-	alive.Go(func() {
-		tick := time.NewTicker(breath)
-		defer tick.Stop()
-		for {
-			select {
-			case <-done:
-				return
-			case <-tick.C:
-				fmt.Fprintf(log, "image: %s: still at it after %d s\n", name, seconds())
-			}
-		}
-	})
 	err := work(ctx)
-	close(done)
-	alive.Wait()
 	if err != nil {
 		fmt.Fprintf(log, "image: %s: failed after %d s\n", name, seconds())
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	fmt.Fprintf(log, "image: %s: done in %d s\n", name, seconds())
+	if seconds() > 2 {
+		fmt.Fprintf(log, "image: %s: done in %d s\n", name, seconds())
+	}
 	return nil
 }
 
@@ -51,6 +33,11 @@ func step(ctx context.Context, log io.Writer, name string, work func(ctx context
 // error holds the last lines and names the file. Canceling ctx asks the program
 // to end, so that it can unmount what it mounted.
 func (c cache) runCommand(name string, cmd *exec.Cmd) error {
+	return c.runLogged(name, cmd, func(log io.Writer) { cmd.Stdout, cmd.Stderr = log, log })
+}
+
+// runLogged is runCommand, where connect decides which output goes to the log file.
+func (c cache) runLogged(name string, cmd *exec.Cmd, connect func(log io.Writer)) error {
 	logs := filepath.Join(c.dir, "log")
 	if err := os.MkdirAll(logs, 0o755); err != nil {
 		return err
@@ -61,7 +48,7 @@ func (c cache) runCommand(name string, cmd *exec.Cmd) error {
 		return err
 	}
 	defer f.Close()
-	cmd.Stdout, cmd.Stderr = f, f
+	connect(f)
 	if cmd.Cancel != nil { // nil when the command was made without a context
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		cmd.WaitDelay = 20 * time.Second

@@ -23,7 +23,7 @@ func (b *builder) web(ctx context.Context) (string, error) {
 	}
 	return b.cache.product(ctx, "web", key("1", runtime.Version(), b.arch, source), func(ctx context.Context, dir string) error {
 		program := filepath.Join(dir, "web")
-		cmd := b.goBuild(ctx, b.source, "-ldflags", "-s -w", "-o", program, "./"+webPackage)
+		cmd := b.goCommand(ctx, b.source, "build", "-ldflags", "-s -w", "-o", program, "./"+webPackage)
 		if err := b.cache.runCommand("compile-web", cmd); err != nil {
 			return err
 		}

@@ -102,7 +102,7 @@ func (r *Rig) start(ctx context.Context) error {
 	}
 	// The program that keeps servers and metadata alive when this one ends. What
 	// the environment asks of the agent's build (cgo, static linking) is not for it.
-	if _, err := machine.Output(ctx, "env", "-u", "GOFLAGS", "CGO_ENABLED=0", "go", "build", "-o", r.daemon(), "github.com/mustermetal/muster/test/rig/rigd"); err != nil {
+	if _, err := machine.Output(ctx, "env", "-u", "GOFLAGS", "CGO_ENABLED=0", "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", r.daemon(), "github.com/mustermetal/muster/test/rig/rigd"); err != nil {
 		return fmt.Errorf("building the rig's daemon: %w", err)
 	}
 	return r.torUp(ctx)

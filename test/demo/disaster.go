@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/test/rig"
@@ -16,35 +15,40 @@ func disaster(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	others := slices.DeleteFunc(r.Servers(), func(s *rig.Server) bool { return s.Name == "cp1" || !strings.HasPrefix(s.Name, "cp") })
-	if len(others) == 0 {
-		return errors.New("this demo has one control plane; make demo starts three")
+	planes, _, off := byRole(r)
+	if len(off) > 0 {
+		if err := boot(ctx, off); err != nil {
+			return err
+		}
+		fmt.Printf("Booting %s with their old disks. Watch them with bootstrap status, in make shell.\nIt shows errors for about two minutes. They are back when all are ready and no line says PROBLEM.\n", names(off, " and "))
+		return nil
 	}
-	off := slices.ContainsFunc(others, func(s *rig.Server) bool { return !s.Running() })
-	var names []string
-	for _, s := range others {
-		if names = append(names, s.Name); !off {
-			err = errors.Join(err, s.PowerLoss(ctx))
-		} else if !s.Running() {
-			err = errors.Join(err, s.Boot(ctx))
+	if len(planes) < 2 {
+		return errors.New("this demo has fewer than two control planes; make demo starts three")
+	}
+	lost := planes[1:]
+	for _, s := range lost {
+		if err := s.PowerLoss(ctx); err != nil {
+			return err
 		}
 	}
-	switch {
-	case err != nil:
-		return err
-	case off:
-		fmt.Printf("%s boot with their old disks. Watch them with bootstrap status, in make shell NAME=cp1.\nIt shows errors for about two minutes. They are back when all are ready and no line says PROBLEM.\n", strings.Join(names, " and "))
-	default:
-		fmt.Printf(`%s have lost their power. kubectl gets no answer; the web server still answers.
+	fmt.Printf(`%s have lost power. kubectl gets no answer; the web server still answers.
 Pretend that they are gone for good, and type:
-  make shell NAME=cp1
+  make shell NAME=%s
   bootstrap status
   bootstrap restore
   bootstrap restore --confirm-dead %s --yes
   kubectl get nodes
   exit
-Then make disaster again powers them on: they learn of the restore, and join anew.
-`, strings.Join(names, " and "), strings.Join(names, ","))
-	}
+Run make disaster again to power them on: they learn of the restore, and rejoin.
+`, names(lost, " and "), planes[0].Name, names(lost, ","))
 	return nil
+}
+
+func names(servers []*rig.Server, separator string) string {
+	var list []string
+	for _, s := range servers {
+		list = append(list, s.Name)
+	}
+	return strings.Join(list, separator)
 }

@@ -1,4 +1,4 @@
-// Command demo boots a whole cluster of test servers from rendered user-data,
+// Command demo boots test servers with the cluster file that userdata init writes,
 // shows how far each is until all nodes are Ready, and leaves it running.
 //
 //	go run ./test/demo [--control-planes 3] [--workers 2]
@@ -13,6 +13,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
@@ -35,23 +36,26 @@ func main() {
 // options are the command line.
 type options struct {
 	controlPlanes, workers int
-	cache, dir             string
+	name, cache, dir       string
 	agent, userdata        string
 	deadline               time.Duration
 }
 
+func (o options) servers() int { return o.controlPlanes + o.workers }
+
 func run(ctx context.Context) error {
 	var o options
-	flag.IntVar(&o.controlPlanes, "control-planes", 3, "how many servers may become control planes")
+	flag.IntVar(&o.controlPlanes, "control-planes", 3, "how many servers become control planes")
 	flag.IntVar(&o.workers, "workers", 2, "how many others")
+	flag.StringVar(&o.name, "name", "demo", "prefix of the network namespaces and cgroups")
 	flag.StringVar(&o.cache, "cache", os.Getenv("MUSTER_CACHE"), "directory of everything built (default: muster in the user's cache directory)")
 	flag.StringVar(&o.dir, "dir", "", "directory of the servers (default: demo in the cache)")
 	flag.StringVar(&o.agent, "agent", "bin/bootstrap", "the agent")
 	flag.StringVar(&o.userdata, "userdata", "bin/userdata", "the generator")
 	flag.DurationVar(&o.deadline, "deadline", 20*time.Minute, "when to give up")
 	down := flag.Bool("down", false, "remove the servers of an earlier demo")
-	lose := flag.Bool("disaster", false, "take the power from all control planes of an earlier demo but one")
-	shell := flag.String("shell", "", "open a shell on the `server` of an earlier demo; further arguments are run instead")
+	lose := flag.Bool("disaster", false, "power off all control planes of the running demo but one")
+	shell := flag.String("shell", "", "open a shell on the `server` of the running demo (cp1: the first control plane; any); further arguments are run instead")
 	flag.Parse()
 	var err error
 	if o.cache, err = images.DefaultCache(o.cache); err != nil {
@@ -86,9 +90,14 @@ func openShell(ctx context.Context, dir, name string, argv []string) error {
 	if err != nil {
 		return err
 	}
-	s, err := r.Server(name)
+	s, err := find(r, name)
 	if err != nil {
 		return err
 	}
-	return s.Shell(ctx, os.Getenv("TERM"), argv...)
+	err = s.Shell(ctx, os.Getenv("TERM"), argv...)
+	// An interactive shell exits with the code of the user's last command.
+	if exit := new(exec.ExitError); len(argv) == 0 && errors.As(err, &exit) {
+		return nil
+	}
+	return err
 }

@@ -6,12 +6,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/mustermetal/muster/images/screen"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/test/rig"
 )
@@ -28,28 +29,33 @@ type row struct {
 	since                                   time.Duration
 }
 
-// line is a row without what changes all the time.
-func (r row) line() string {
-	line := fmt.Sprintf("%-5s %-14s %-13s node %s", r.name, r.phase, cmp.Or(r.role, "no role yet"), r.node)
-	if r.waits != "" {
-		line += "  (" + r.waits + ")"
-	}
-	return line
+// formed reports whether Kubernetes and the agents both call every server ready.
+func (v view) formed() bool {
+	return v.ready == len(v.rows) && !slices.ContainsFunc(v.rows, func(r row) bool { return r.phase != string(member.Ready) })
 }
 
 // watch shows the view until all nodes are Ready or the deadline is there.
 func watch(ctx context.Context, r *rig.Rig, o options, start time.Time) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, o.deadline, fmt.Errorf("not all nodes are Ready after %v", o.deadline))
 	defer cancel()
-	show := newScreen(os.Stdout)
+	out, last := screen.New(os.Stdout), ""
+	defer out.Show("")
+	out.Show(assemble(r.Servers(), nil, nil).table())
 	// Asking costs the servers processor time that they need to start.
 	tick := time.NewTicker(2 * time.Second)
 	defer tick.Stop()
 	for {
 		v := look(ctx, r)
-		show.draw(v, time.Since(start))
-		if v.ready == len(v.rows) {
+		elapsed := time.Since(start).Seconds()
+		count := fmt.Sprintf("%d of %d nodes are Ready, %.0f s after power-on.\n", v.ready, len(v.rows), elapsed)
+		if v.formed() {
+			fmt.Fprint(out, v.table()+count)
 			return nil
+		}
+		out.Show(v.table() + count)
+		if phases := v.phases(); !out.Terminal() && phases != last {
+			fmt.Fprintf(out, "%4.0f s  %s\n", elapsed, phases)
+			last = phases
 		}
 		select {
 		case <-ctx.Done():
@@ -102,8 +108,9 @@ func assemble(servers []*rig.Server, said map[string]member.Status, nodes []rig.
 		st, ok := said[r.address]
 		switch {
 		case ok:
-			r.role, r.phase = string(st.Role), string(st.Phase)
-			r.waits = strings.TrimSpace(strings.Join([]string{st.Waiting, st.Problem}, " "))
+			r.role, r.phase = string(st.Role), cmp.Or(string(st.Phase), "silent")
+			// A problem explains the wait, and may have several lines.
+			r.waits = strings.ReplaceAll(cmp.Or(st.Problem, st.Waiting), "\n", "; ")
 			if !st.Since.IsZero() && st.Time.After(st.Since) {
 				r.since = st.Time.Sub(st.Since)
 			}
@@ -117,63 +124,23 @@ func assemble(servers []*rig.Server, said map[string]member.Status, nodes []rig.
 	return v
 }
 
-// screen redraws a table on a terminal; elsewhere it prints rows that changed.
-type screen struct {
-	out      *os.File
-	terminal bool
-	lines    int // drawn last time
-	last     map[string]string
-}
-
-func newScreen(out *os.File) *screen {
-	_, err := unix.IoctlGetTermios(int(out.Fd()), unix.TCGETS)
-	return &screen{out: out, terminal: err == nil, last: map[string]string{}}
-}
-
-func (s *screen) draw(v view, elapsed time.Duration) {
-	if !s.terminal {
-		for _, r := range v.rows {
-			if line := r.line(); s.last[r.name] != line {
-				s.last[r.name] = line
-				fmt.Fprintf(s.out, "%7.1fs  %s\n", elapsed.Seconds(), line)
-			}
-		}
-		return
-	}
-	table := render(v, elapsed, s.width())
-	if s.lines > 0 {
-		fmt.Fprintf(s.out, "\x1b[%dA\x1b[J", s.lines) // up, and clear from there
-	}
-	fmt.Fprint(s.out, table)
-	s.lines = strings.Count(table, "\n")
-}
-
-func (s *screen) width() int {
-	size, err := unix.IoctlGetWinsize(int(s.out.Fd()), unix.TIOCGWINSZ)
-	if err != nil || size.Col == 0 {
-		return 80
-	}
-	return int(size.Col)
-}
-
-// render is the table, no line longer than width, because a broken line would be
-// redrawn in the wrong place.
-func render(v view, elapsed time.Duration, width int) string {
+// table has one line per server.
+func (v view) table() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "SERVER\tADDRESS\tROLE\tPHASE\tSINCE\tNODE\tWAITS FOR\n")
+	fmt.Fprintf(w, "SERVER\tADDRESS\tROLE\tPHASE\tSINCE\tNODE\tWAITING FOR\n")
 	for _, r := range v.rows {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%ds\t%s\t%s\n", r.name, r.address, cmp.Or(r.role, "-"), r.phase, int(r.since.Seconds()), r.node, r.waits)
 	}
 	_ = w.Flush() // into memory
-	fmt.Fprintf(&b, "%d of %d nodes Ready, %.0f s after power-on\n", v.ready, len(v.rows), elapsed.Seconds())
-	var cut strings.Builder
-	for line := range strings.Lines(b.String()) {
-		runes := []rune(strings.TrimRight(line, " \n"))
-		if len(runes) > width {
-			runes = append(runes[:max(0, width-1)], '…')
-		}
-		cut.WriteString(string(runes) + "\n")
+	return regexp.MustCompile(` +\n`).ReplaceAllString(b.String(), "\n")
+}
+
+// phases is the view in one line, for a log.
+func (v view) phases() string {
+	var list []string
+	for _, r := range v.rows {
+		list = append(list, r.name+" "+r.phase)
 	}
-	return cut.String()
+	return strings.Join(list, ", ")
 }

@@ -23,6 +23,7 @@ func TestView(t *testing.T) {
 			Member: member.Member{Name: "w1", Address: netip.MustParseAddr("10.66.0.5"), Phase: member.Waiting},
 			Since:  now.Add(-90 * time.Second), Time: now, Waiting: "for the first control plane, which initialises",
 		},
+		{Member: member.Member{Name: "w2", Address: netip.MustParseAddr("10.66.0.7")}, Waiting: "for the problem", Problem: "no answer\nno route"},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -30,21 +31,25 @@ func TestView(t *testing.T) {
 	servers := []*rig.Server{
 		{Name: "cp1", Addr: netip.MustParseAddr("10.66.0.3")},
 		{Name: "w1", Addr: netip.MustParseAddr("10.66.0.5")},
+		{Name: "w2", Addr: netip.MustParseAddr("10.66.0.7")},
 	}
 	v := assemble(servers, statuses(status), []rig.Node{{Name: "cp1", Ready: true}})
 	if v.ready != 1 {
 		t.Errorf("%d nodes are ready; want 1", v.ready)
 	}
-	want := `SERVER  ADDRESS    ROLE           PHASE    SINCE  NODE   WAITS FOR
+	want := `SERVER  ADDRESS    ROLE           PHASE    SINCE  NODE   WAITING FOR
 cp1     10.66.0.3  control-plane  ready    12s    Ready
-w1      10.66.0.5  -              waiting  90s    -      for the first c…
-1 of 2 nodes Ready, 34 s after power-on
+w1      10.66.0.5  -              waiting  90s    -      for the first control plane, which initialises
+w2      10.66.0.7  -              silent   0s     -      no answer; no route
 `
-	if diff := cmp.Diff(want, render(v, 34*time.Second, 73)); diff != "" {
+	if diff := cmp.Diff(want, v.table()); diff != "" {
 		t.Errorf("table (-want +got):\n%s", diff)
 	}
-	if got, want := v.rows[1].line(), "w1    waiting        no role yet   node -  (for the first control plane, which initialises)"; got != want {
+	if got, want := v.phases(), "cp1 ready, w1 waiting, w2 silent"; got != want {
 		t.Errorf("line %q; want %q", got, want)
+	}
+	if v.ready = len(v.rows); v.formed() {
+		t.Error("the cluster counts as formed while an agent is still waiting")
 	}
 	if got := statuses([]byte("no JSON")); len(got) != 0 {
 		t.Errorf("status that is no JSON gives %v", got)

@@ -44,10 +44,7 @@ spec:
 {{- if .C.Metrics}}
   ports: {metrics: {{.C.Metrics}}}
 {{- end}}
-  # Containers have no DMI UUID.
-  identity: {source: mac}
-  # They share one clock, which nothing synchronises.
-  time: {require: peers}
+{{- template "container spec"}}
   discovery: [{{if .C.Ways}}{{.C.Ways}}{{else}}{static: [{{range $i, $a := .Discovery}}{{if $i}}, {{end}}"{{$a}}"{{end}}]}{{end}}]
 {{- if .C.AgentSHA256}}
   agent:
@@ -67,26 +64,12 @@ spec:
 {{- range .C.Kubernetes}}
     {{.}}
 {{- end}}
-    # The host's cgroups may be of version 1, which kubeadm and kubelet refuse.
-    ignorePreflightErrors: [SystemVerification]
-    kubelet:
-      failCgroupV1: false
-      # Images lie on the host's disk, of which a large share may be used by others.
-      imageGCHighThresholdPercent: 100
-      evictionHard: {imagefs.available: 1Gi}
-      mergeDefaultEvictionSettings: true
-    kubeProxy:
+{{- template "container kubernetes"}}
       mode: nftables
 {{- if .C.Public}}
       # In this mode NodePorts are on the node's own address only, unless it is told so.
       nodePortAddresses: [0.0.0.0/0]
 {{- end}}
-      # Not writable in a network namespace; 0 leaves them alone.
-      conntrack: {maxPerCore: 0, min: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
-  containerd:
-    extra:
-      # Without CAP_SYS_RESOURCE nothing may lower its oom_score_adj.
-      io.containerd.cri.v1.runtime: {restrict_oom_score_adj: true}
 {{- if .C.Addons}}
   addons: {{.C.Addons}}
 {{- end}}
@@ -105,4 +88,27 @@ spec:
 {{- if .C.Services}}
     bgp: {services: builtin}
     loadBalancer: {pools: [{name: public, addresses: [{{range $i, $a := .Pool}}{{if $i}}, {{end}}"{{$a}}"{{end}}]}]}
+{{- end}}
+
+{{- define "container spec"}}
+  # Containers have no DMI UUID.
+  identity: {source: mac}
+  # They share one clock, which nothing synchronises.
+  time: {require: peers}
+  # Without CAP_SYS_RESOURCE nothing may lower its oom_score_adj.
+  containerd: {extra: {io.containerd.cri.v1.runtime: {restrict_oom_score_adj: true}}}
+{{- end}}
+
+{{- define "container kubernetes"}}
+    # The host's cgroups may be of version 1, which kubeadm and kubelet refuse.
+    ignorePreflightErrors: [SystemVerification]
+    kubelet:
+      failCgroupV1: false
+      # Images lie on the host's disk, of which a large share may be used by others.
+      imageGCHighThresholdPercent: 100
+      evictionHard: {imagefs.available: 1Gi}
+      mergeDefaultEvictionSettings: true
+    kubeProxy:
+      # Not writable in a network namespace; 0 leaves them alone.
+      conntrack: {maxPerCore: 0, min: 0, tcpEstablishedTimeout: 0s, tcpCloseWaitTimeout: 0s}
 {{- end}}

@@ -42,7 +42,7 @@ func TestAllCertificatesEndedInTheRelease(t *testing.T) {
 	if err := errors.Join(err, noCache); err != nil {
 		t.Fatal(err)
 	}
-	programs, err := released.Programs(t.Context(), cache, os.Stderr)
+	programs, err := released.First.Programs(t.Context(), cache, os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@ import (
 func TestYears(t *testing.T) {
 	long(t, "two upgrades of five servers, 45 minutes")
 	versions := []string{images.NextPatch, images.NextMinor}
-	programs, err := released.Programs(t.Context(), recipe(t).Cache, os.Stderr)
+	programs, err := released.First.Programs(t.Context(), recipe(t).Cache, os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}

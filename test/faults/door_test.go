@@ -235,17 +235,23 @@ func TestRotateAgentCA(t *testing.T) {
 	r.together(ca)
 }
 
-// A cluster of the release gets today's agent and is closed by an apply, while one worker is off.
+// A cluster of each release gets today's agent and is closed by an apply, while one worker is off.
 // It comes back; a new server of the release waits for approval.
 func TestCloseReleased(t *testing.T) {
 	variation(t)
+	for _, release := range released.All {
+		t.Run(release.String(), func(t *testing.T) { closeReleased(t, release) })
+	}
+}
+
+func closeReleased(t *testing.T, release released.Release) {
 	cache, err := images.DefaultCache(os.Getenv("MUSTER_CACHE"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := begin(t, 3, 1, "cp1", "w1", "w2", "w3")
 	r.ctx = t.Context()
-	programs, err := released.Programs(t.Context(), cache, os.Stderr)
+	programs, err := release.Programs(t.Context(), cache, os.Stderr)
 	r.must(err)
 	image, err := r.bake(r.ctx, filepath.Join(programs, "bootstrap"))
 	r.must(err)

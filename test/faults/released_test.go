@@ -15,12 +15,18 @@ import (
 	"github.com/mustermetal/muster/test/rig/machine"
 )
 
-// Servers of the release and of today side by side. The release forms a cluster. An
+// Servers of each release and of today side by side. The release forms a cluster. An
 // operator pins today's agent, and when one control plane runs it, one server joins as the
 // release has it and one as today's user-data have it. Then the release is pinned again,
 // and then today's; in a short run a control plane is taken there and back by hand, as
 // docs/runbook.md has it, and in a long one all go by themselves.
 func TestReleased(t *testing.T) {
+	for _, release := range released.All {
+		t.Run(release.String(), func(t *testing.T) { sideBySide(t, release) })
+	}
+}
+
+func sideBySide(t *testing.T, release released.Release) {
 	cache, err := images.DefaultCache(os.Getenv("MUSTER_CACHE"))
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +35,7 @@ func TestReleased(t *testing.T) {
 	if !testing.Short() {
 		r.ctx = t.Context() // each exchange takes half a minute
 	}
-	programs, err := released.Programs(t.Context(), cache, os.Stderr)
+	programs, err := release.Programs(t.Context(), cache, os.Stderr)
 	r.must(err)
 	former, today := filepath.Join(programs, "bootstrap"), os.Getenv("MUSTER_AGENT")
 	image, err := r.bake(r.ctx, former)

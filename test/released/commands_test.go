@@ -16,77 +16,28 @@ import (
 	"testing"
 )
 
-// lines are command lines that people and scripts have written for the release. Both the
-// release's programs and today's run them on the same files, and have to end with the same
-// code; where the result is JSON, today's has every key that was there.
-var lines = []struct {
-	line string // $f: the cluster file; $s: the files of a server that the release set up
-	code int
-	json bool
-}{
-	{"userdata init other --dir new --servers 3 --control-planes 1", 0, false},
-	{"userdata init other --dir new", 65, false},
-	{"userdata check", 0, false},
-	{"userdata check -f cluster.yaml -o json", 0, true},
-	{"userdata check -f wrong.yaml -o json", 65, true},
-	{"userdata check -f none.yaml", 65, false},
-	{"userdata check --join --limit ec2", 0, false},
-	{"userdata check --nonsense", 64, false},
-	{"userdata lock --list", 0, false},
-	{"userdata lock --check --from empty", 1, false},
-	{"userdata plan -o json", 0, true},
-	{"userdata render", 0, false},
-	{"userdata render --format script --role worker --limit 16384", 0, false},
-	{"userdata render --format mime --server cp1 --prefix /opt", 0, false},
-	{"userdata render --format ignition", 0, true},
-	{"userdata render --format dir --output-dir tree", 0, false},
-	{"userdata render --per-server servers.txt --output-dir out", 0, false},
-	{"userdata render --per-server servers.txt", 0, true},
-	{"userdata render --join --ca " + ca, 0, false},
-	{"userdata render --join", 64, false},
-	{"userdata render --limit 10", 65, false},
-	{"userdata show server/etc/muster/cluster.yaml", 0, false},
-	{"userdata show -o json server/etc/muster/cluster.yaml", 0, true},
-	{"userdata diff cluster.yaml changed.yaml -o json", 0, true},
-	{"userdata diff cluster.yaml changed.yaml --exit-code", 1, false},
-	{"userdata diff cluster.yaml", 0, false},
-	{"userdata schema", 0, true},
-	{"userdata version -o json", 0, true},
-	{"userdata completion bash", 0, false},
-	{"userdata completion csh", 64, false},
-	{"userdata man", 0, false},
-	{"userdata rotate", 0, false},
-	{"userdata nonsense", 64, false},
-
-	{"bootstrap", 64, false},
-	{"bootstrap status -o json --socket none.sock", 69, false},
-	{"bootstrap status -o xml", 64, false},
-	{"bootstrap peers --socket none.sock", 69, false},
-	{"bootstrap apply -f cluster.yaml --revision 0 --yes -o json --socket none.sock", 69, false},
-	{"bootstrap apply", 64, false},
-	{"bootstrap quorum --majority --socket none.sock", 69, false},
-	{"bootstrap supersede --epoch 0 --confirm-dead 00841981f0aa8f41edbafac928af0b30 --lose-cluster none --socket none.sock", 69, false},
-	{"bootstrap approve 00841981f0aa8f41edbafac928af0b30 --yes --socket none.sock", 69, false},
-	{"bootstrap remove cp3 --socket none.sock", 69, false},
-	{"bootstrap replace cp3 --socket none.sock", 69, false},
-	{"bootstrap leave --no-drain --drain-timeout 5m -o json --socket none.sock", 69, false},
-	{"bootstrap metadata --platform packet --file packet.json -o json", 0, true},
-	{"bootstrap net plan -o json --config server/etc/muster/cluster.yaml --device server/var/lib/muster/device.json", 0, true},
-	{"bootstrap agent --config wrong.yaml", 78, false},
-	{"bootstrap directory --plan none.json --config server/etc/muster/cluster.yaml", 69, false},
-	{"bootstrap announce --config none.json", 69, false},
+func TestCommands(t *testing.T) {
+	needsBuilds(t)
+	dependOn(t, "../../cmd", "../../pkg", "../../units")
+	today := t.TempDir()
+	// With the environment of this test, which says where dqlite is.
+	must(t, "go", "-C", "../..", "build", "-o", today, "./cmd/userdata", "./cmd/bootstrap")
+	var lines []commandLine
+	for _, r := range All {
+		lines = append(lines, r.lines...) // a release may print more for an older line
+		t.Run(r.String(), func(t *testing.T) {
+			former := programs(t, r)
+			t.Run("flags", func(t *testing.T) { compareFlags(t, former, today) })
+			compareLines(t, r, lines, former, today)
+		})
+	}
 }
 
-// corrected is what the release printed and should not have: below any of these keys may
-// be a registry's credentials.
-var corrected = regexp.MustCompile(`^\[0\]\.spec\.containerd\.extra\.`)
-
-func TestCommands(t *testing.T) {
-	former, today := programs(t)
-	t.Run("flags", func(t *testing.T) { compareFlags(t, former, today) })
+func compareLines(t *testing.T, r Release, lines []commandLine, former, today string) {
+	t.Helper()
 	ranIn := map[string]string{former: t.TempDir(), today: t.TempDir()}
 	for _, dir := range ranIn {
-		layInputs(t, dir)
+		layInputs(t, r, dir)
 	}
 	for _, l := range lines {
 		t.Run(l.line, func(t *testing.T) {
@@ -101,8 +52,11 @@ func TestCommands(t *testing.T) {
 			if !l.json || t.Failed() {
 				return
 			}
-			before, now := documents(t, outs[former]), documents(t, outs[today])
-			if missing := slices.DeleteFunc(lacks("", before, now), corrected.MatchString); len(missing) > 0 {
+			missing := lacks("", documents(t, outs[former]), documents(t, outs[today]))
+			if r.corrected != nil {
+				missing = slices.DeleteFunc(missing, r.corrected.MatchString)
+			}
+			if len(missing) > 0 {
 				t.Errorf("the release prints this, and today's program does not:\n%s", strings.Join(missing, "\n"))
 			}
 		})
@@ -112,7 +66,7 @@ func TestCommands(t *testing.T) {
 // compareFlags looks whether each flag of each command is still there.
 func compareFlags(t *testing.T, former, today string) {
 	t.Helper()
-	command := regexp.MustCompile(`(?m)^  ([a-z]+) {2,}\S`)
+	command := regexp.MustCompile(`(?m)^  ([a-z][a-z-]*) +\S`)
 	flags := regexp.MustCompile(`(?m)^  (-[a-z-]+)`)
 	var compare func(words string)
 	compare = func(words string) {
@@ -122,13 +76,15 @@ func compareFlags(t *testing.T, former, today string) {
 			t.Errorf("%s --help ends with %d", words, code)
 		}
 		for _, f := range flags.FindAllStringSubmatch(before, -1) {
-			if !strings.Contains(now, "\n  "+f[1]) {
+			if !slices.Contains(flags.FindAllString(now, -1), f[0]) {
 				t.Errorf("%s has no flag %s any more", words, f[1])
 			}
 		}
 		if strings.Contains(before, "COMMAND") {
 			for _, c := range command.FindAllStringSubmatch(before, -1) {
-				compare(words + " " + c[1])
+				if c[1] != strings.Fields(words)[0] { // not an example
+					compare(words + " " + c[1])
+				}
 			}
 		}
 	}
@@ -138,43 +94,45 @@ func compareFlags(t *testing.T, former, today string) {
 
 // What needs a cluster to print is promised by schemas.
 func TestSchemas(t *testing.T) {
-	source, err := Source(t.Context(), cacheDir(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"status.schema.json", "net.schema.json"} {
-		var both [2]any
-		for i, top := range []string{source, "../.."} {
-			data, err := os.ReadFile(filepath.Join(top, "docs", name))
-			if err == nil {
-				err = json.Unmarshal(data, &both[i])
-			}
+	for _, r := range All {
+		t.Run(r.String(), func(t *testing.T) {
+			source, err := r.Source(t.Context(), cacheDir(t))
 			if err != nil {
 				t.Fatal(err)
 			}
-		}
-		if missing := lacks("", both[0], both[1]); len(missing) > 0 {
-			t.Errorf("%s promised this:\n%s", name, strings.Join(missing, "\n"))
-		}
+			for _, name := range []string{"status.schema.json", "net.schema.json"} {
+				var both [2]any
+				for i, top := range []string{source, "../.."} {
+					if err := json.Unmarshal(readFile(t, filepath.Join(top, "docs", name)), &both[i]); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if missing := lacks("", both[0], both[1]); len(missing) > 0 {
+					t.Errorf("%s promised this:\n%s", name, strings.Join(missing, "\n"))
+				}
+			}
+		})
 	}
 }
 
-// programs returns the directories of the release's programs and of today's.
-func programs(t *testing.T) (former, today string) {
+func needsBuilds(t *testing.T) {
 	t.Helper()
-	former, err := Programs(t.Context(), cacheDir(t), os.Stderr)
+	if testing.Short() {
+		t.Skip("builds the programs of each release; run without -short")
+	}
+}
+
+// programs returns the directory with a release's programs.
+func programs(t *testing.T, r Release) string {
+	t.Helper()
+	dir, err := r.Programs(t.Context(), cacheDir(t), os.Stderr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	today = t.TempDir()
-	// With the environment of this test, which says where dqlite is.
-	if _, err := run(t.Context(), "../..", nil, "go", "build", "-o", today, "./cmd/userdata", "./cmd/bootstrap"); err != nil {
-		t.Fatal(err)
-	}
-	return former, today
+	return dir
 }
 
-func layInputs(t *testing.T, dir string) {
+func layInputs(t *testing.T, r Release, dir string) {
 	t.Helper()
 	file := `apiVersion: muster/v1alpha1
 kind: Cluster
@@ -194,16 +152,21 @@ spec:
 `
 	packet := `{"id": "0ca1e4c5-98f4-4ddf-9a48-fb42a3cbbfc4", "hostname": "cp1", "network": {"addresses": [
   {"address_family": 4, "address": "10.99.14.9", "cidr": 31, "gateway": "10.99.14.8", "public": false, "enabled": true}]}}`
-	for name, content := range map[string]string{
+	closed := strings.NewReplacer(
+		"controlPlanes: 3}", `controlPlanes: 3, enrol: {by: known, inviters: ["`+inviter+`"]}}`,
+		`6443"}`, `6443", encryptSecrets: true}`,
+	).Replace(file) + `    podNetwork: flannel
+    bgp: {services: builtin}
+    loadBalancer: {pools: [{name: public, addresses: [147.75.40.8/29]}]}
+  upkeep: {reboots: required, snapshots: {every: 1h, recipients: [` + ageRecipient + `]}}
+`
+	zeroKey := strings.Repeat("A", 43) + "=\n"
+	writeFiles(t, dir, map[string]string{
 		"cluster.yaml": file, "wrong.yaml": strings.Replace(file, "expect: 5", "expect: 0", 1), "changed.yaml": strings.Replace(file, "controlPlanes: 3", "controlPlanes: 1", 1),
-		"k8s-bgp.secret": strings.Repeat("A", 43) + "=\n", "servers.txt": "cp1 control-plane\nw1 worker\n", "packet.json": packet,
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+		"closed.yaml": closed, "k8s-bgp.secret": zeroKey, "k8s-bgp.invite-key": zeroKey, "servers.txt": "cp1 control-plane\nw1 worker\n", "packet.json": packet,
+	})
 	server := filepath.Join(dir, "server")
-	if err := errors.Join(os.Mkdir(server, 0o755), os.Mkdir(filepath.Join(dir, "empty"), 0o755), Unpack("cp1", server)); err != nil {
+	if err := errors.Join(os.Mkdir(server, 0o755), os.Mkdir(filepath.Join(dir, "empty"), 0o755), r.Unpack("cp1", server)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,6 +1,6 @@
-// Package released holds what keeps the promises to those who run a release: files that
-// its servers left, its commands, its Go API, and its programs, built from the
-// repository's history. docs/testing.md says what is promised, and since when.
+// Package released checks compatibility with earlier releases: their stored files, their
+// commands and their Go API. It builds their programs from the repository's history.
+// docs/compatibility.md says what is promised, and since when.
 package released
 
 import (
@@ -18,14 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Commit is the release that this one must get on with.
-const Commit = "45a8af9cf6c8737f69c483c04f17aba3c0cd5c23"
-
 // Source returns the directory with the release's sources, below the cache. They come
 // from the history of the repository that the working directory is in.
-func Source(ctx context.Context, cache string) (string, error) {
-	return product(ctx, cache, "source", func(dir string) error {
-		tree, err := history(ctx)
+func (r Release) Source(ctx context.Context, cache string) (string, error) {
+	return r.product(cache, "source", func(dir string) error {
+		tree, err := history(ctx, r.Commit)
 		if err != nil {
 			return err
 		}
@@ -34,28 +31,30 @@ func Source(ctx context.Context, cache string) (string, error) {
 	})
 }
 
+// buildScript builds a release's programs into $1, against the release's own dqlite. The
+// compiler flags are those of today's make build, not of the release's: Go's build cache then
+// already has the standard library and every dependency whose version has not changed.
+const buildScript = `
+unset MAKEFLAGS MAKELEVEL MFLAGS GOFLAGS CGO_CFLAGS CGO_LDFLAGS CC
+CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '-s -w' -o "$1" ./cmd/userdata
+make sysroot
+arch=$(go env GOHOSTARCH)
+eval "$(images/sysroot.sh --env "$MUSTER_CACHE/$(basename "$(images/sysroot.sh --cache "$arch")")" "$arch")"
+go build -gcflags=all=-l -gcflags={runtime,internal/...,sync/...,math/...,crypto/internal/...,vendor/golang.org/x/crypto/...}= \
+	-trimpath -buildvcs=false -tags "$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$GO_LDFLAGS" -o "$1" ./cmd/bootstrap
+`
+
 // Programs returns the directory with the release's userdata and bootstrap, below the
-// cache. They are built as the release's Makefile builds them; cold that takes two
-// minutes on two cores, which it says in log.
-func Programs(ctx context.Context, cache string, log io.Writer) (string, error) {
-	source, err := Source(ctx, cache)
+// cache. If it has to build them, it says so in log.
+func (r Release) Programs(ctx context.Context, cache string, log io.Writer) (string, error) {
+	source, err := r.Source(ctx, cache)
 	if err != nil {
 		return "", err
 	}
-	return product(ctx, cache, "programs", func(dir string) error {
-		fmt.Fprintf(log, "released: building the programs of %.7s (cold: about 2 minutes)\n", Commit)
-		// The make that runs this test is none of its business.
-		build := []string{"env", "-u", "MAKEFLAGS", "-u", "MAKELEVEL", "-u", "MFLAGS", "-u", "GOFLAGS", "-u", "CGO_CFLAGS", "-u", "CGO_LDFLAGS", "-u", "CC",
-			"MUSTER_CACHE=" + cache, "make", "build"}
-		if _, err := run(ctx, source, nil, build...); err != nil {
-			return err
-		}
-		for _, program := range []string{"userdata", "bootstrap"} {
-			if err := os.Rename(filepath.Join(source, "bin", program), filepath.Join(dir, program)); err != nil {
-				return err
-			}
-		}
-		return nil
+	return r.product(cache, "programs", func(dir string) error {
+		fmt.Fprintf(log, "released: building the programs of %s (up to 2 minutes)\n", r)
+		_, err := run(ctx, source, nil, "env", "MUSTER_CACHE="+cache, "bash", "-euc", buildScript, "bash", dir)
+		return err
 	})
 }
 
@@ -74,9 +73,9 @@ func ByHand() (string, error) {
 	return string(lines), nil
 }
 
-// history archives the release's tree. A shallow clone lacks it; then the repository that
+// history archives a commit's tree. A shallow clone lacks it; then the repository that
 // it was cloned from is asked for this one commit.
-func history(ctx context.Context) ([]byte, error) {
+func history(ctx context.Context, commit string) ([]byte, error) {
 	// CI may run as another user than the clone's owner, whom git would refuse.
 	git := func(dir string, args ...string) ([]byte, error) {
 		return run(ctx, dir, nil, append([]string{"git", "-c", "safe.directory=*"}, args...)...)
@@ -86,18 +85,26 @@ func history(ctx context.Context) ([]byte, error) {
 		return nil, fmt.Errorf("the release is built from the history of a git clone: %w", err)
 	}
 	root := strings.TrimSpace(string(top))
-	if _, err := git(root, "cat-file", "-e", Commit+"^{tree}"); err != nil {
-		if _, err := git(root, "fetch", "--quiet", "--depth=1", "origin", Commit); err != nil {
+	if _, err := git(root, "cat-file", "-e", commit+"^{tree}"); err != nil {
+		if _, err := git(root, "fetch", "--quiet", "--depth=1", "origin", commit); err != nil {
 			return nil, fmt.Errorf("this clone is without its history and cannot fetch the release; git fetch --unshallow gets it: %w", err)
 		}
 	}
-	return git(root, "archive", "--format=tar", Commit)
+	return git(root, "archive", "--format=tar", commit)
 }
 
-// product returns a directory of the cache that is there whole or not at all, and has it
-// filled first when it is not. Another process that asks meanwhile waits.
-func product(ctx context.Context, cache, what string, fill func(dir string) error) (string, error) {
-	dir := filepath.Join(cache, fmt.Sprintf("released-%.7s", Commit), what)
+// product returns a directory of the release in the cache.
+func (r Release) product(cache, what string, fill func(dir string) error) (string, error) {
+	dir, err := cached(filepath.Join(cache, "released-"+r.String(), what), fill)
+	if err != nil {
+		return "", fmt.Errorf("%s of release %s: %w", what, r, err)
+	}
+	return dir, nil
+}
+
+// cached returns dir, which is either complete or missing, and fills it first if it is
+// missing. Other processes wait meanwhile.
+func cached(dir string, fill func(dir string) error) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", err
 	}
@@ -117,7 +124,7 @@ func product(ctx context.Context, cache, what string, fill func(dir string) erro
 		return "", err
 	}
 	if err := fill(part); err != nil {
-		return "", fmt.Errorf("%s of the release %.7s: %w", what, Commit, err)
+		return "", err
 	}
 	return dir, os.Rename(part, dir)
 }

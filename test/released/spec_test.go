@@ -12,18 +12,18 @@ import (
 // TestReleaseReadsSpecs: a spec with keys that the release does not know can be read by its
 // servers, which would not hear of the agent that replaces them otherwise.
 func TestReleaseReadsSpecs(t *testing.T) {
-	former, err := Programs(t.Context(), cacheDir(t), os.Stderr)
-	if err != nil {
-		t.Fatal(err)
+	needsBuilds(t)
+	for _, r := range All {
+		t.Run(r.String(), func(t *testing.T) { readsSpecs(t, r) })
 	}
-	dir := t.TempDir()
-	layInputs(t, dir)
+}
+
+func readsSpecs(t *testing.T, r Release) {
+	former, dir := programs(t, r), t.TempDir()
+	layInputs(t, r, dir)
 	path := filepath.Join(dir, "cluster.yaml")
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	check := func(text string, want int) {
+	data := readFile(t, path)
+	expect := func(t *testing.T, text string, want int) {
 		t.Helper()
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -45,8 +45,10 @@ func TestReleaseReadsSpecs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			check(file, 65)
-			check(string(spec), 0)
+			if r.Commit == First.Commit { // later releases know these keys
+				expect(t, file, 65)
+			}
+			expect(t, string(spec), 0)
 		})
 	}
 }

@@ -13,25 +13,30 @@ import (
 	"path/filepath"
 )
 
-// What the release wrote: of five servers of a cluster that it formed /etc/muster and
-// /var/lib/muster, without private keys, as NAME.tar.gz; and below files what lies in
-// /run, on the wire, or only on a server whose spec or agent was changed.
+// stored has a directory for each release, named by its short commit. NAME.tar.gz is
+// /etc/muster and /var/lib/muster of one server, and files/ has what those archives lack.
 //
-//go:embed testdata/45a8af9
+//go:embed testdata
 var stored embed.FS
 
-const storedIn = "testdata/45a8af9"
-
-// Servers are those of the stored cluster: three control planes, of which the first
-// made it, and two workers.
+// Servers are those of each stored cluster: three control planes, the first of which
+// created it, and two workers.
 var Servers = []string{"cp1", "cp2", "cp3", "w1", "w2"}
 
-// File returns one file that the release wrote.
-func File(name string) ([]byte, error) { return stored.ReadFile(path.Join(storedIn, "files", name)) }
+// File is First.File.
+func File(name string) ([]byte, error) { return First.File(name) }
 
-// Unpack lays the files of a stored server down below a directory.
-func Unpack(server, dir string) error {
-	data, err := stored.ReadFile(path.Join(storedIn, server+".tar.gz"))
+// Unpack is First.Unpack.
+func Unpack(server, dir string) error { return First.Unpack(server, dir) }
+
+// File returns one file that the release wrote.
+func (r Release) File(name string) ([]byte, error) {
+	return stored.ReadFile(path.Join("testdata", r.String(), "files", name))
+}
+
+// Unpack extracts the files of one of the release's Servers into dir.
+func (r Release) Unpack(server, dir string) error {
+	data, err := stored.ReadFile(path.Join("testdata", r.String(), server+".tar.gz"))
 	if err != nil {
 		return err
 	}
@@ -44,8 +49,8 @@ func Unpack(server, dir string) error {
 		return err
 	}
 	defer root.Close()
-	for r := tar.NewReader(unzipped); ; {
-		h, err := r.Next()
+	for archive := tar.NewReader(unzipped); ; {
+		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
@@ -57,7 +62,7 @@ func Unpack(server, dir string) error {
 			err = root.MkdirAll(name, mode.Perm())
 		} else {
 			var content []byte
-			if content, err = io.ReadAll(r); err == nil {
+			if content, err = io.ReadAll(archive); err == nil {
 				err = root.WriteFile(name, content, mode.Perm())
 			}
 		}

@@ -23,43 +23,82 @@ import (
 	"github.com/mustermetal/muster/pkg/upgrade"
 )
 
-// ca is the hash of the stored cluster's authority, and id its spec.id.
-const (
-	ca = "sha256:f6c9863153c75412a429d3a7ff5a572378c9654674f0f946267edfebdc132ca6"
-	id = "d3dcf0de9982451c0acde5ba079d3bf6"
-)
-
 // Each reader gets the file of each server that has one. Where today's program would write
 // the same file it must come to the same bytes: nothing was lost, nothing added that the
 // release, which reads strictly, would refuse.
 func TestStoredOpens(t *testing.T) {
-	for i, name := range Servers {
-		t.Run(name, func(t *testing.T) {
-			dir := t.TempDir()
-			if err := Unpack(name, dir); err != nil {
+	for _, r := range All {
+		for i, name := range Servers {
+			t.Run(r.String()+"/"+name, func(t *testing.T) {
+				dir := unpack(t, r, name)
+				at := func(path string) string { return filepath.Join(dir, path) }
+				c := openCluster(t, r, readFile(t, at(layout.ClusterFile)))
+				if env := c.Spec.Agent.FetchEnv(); env != string(readFile(t, at(layout.FetchEnv))) {
+					t.Errorf("%s would be written as\n%s", layout.FetchEnv, env)
+				}
+				openDevice(t, readFile(t, at(layout.Device)), name, i)
+				inst := openState(t, r, at(layout.Elect), c, name)
+				openJournal(t, r, at(layout.Journal), name)
+				openCertificates(t, r, at(layout.PKI), inst)
+				for _, path := range r.onServers {
+					t.Run(filepath.Base(path), func(t *testing.T) {
+						open, ok := serverReaders[path]
+						if !ok {
+							t.Fatalf("serverReaders has no reader for %s", path)
+						}
+						open(t, server{r, name, inst, dir}, readFile(t, at(path)))
+					})
+				}
+			})
+		}
+	}
+}
+
+// TestFilesAreListed keeps the table of releases and testdata in step.
+func TestFilesAreListed(t *testing.T) {
+	for _, r := range All {
+		entries, err := stored.ReadDir("testdata/" + r.String() + "/files")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var names []string
+		for _, e := range entries {
+			names = append(names, e.Name())
+		}
+		if diff := cmp.Diff(slices.Sorted(slices.Values(r.files)), names); diff != "" {
+			t.Errorf("files of %s (-table +testdata):\n%s", r, diff)
+		}
+	}
+}
+
+// eachFile runs a subtest for every release that stored a file of that name.
+func eachFile(t *testing.T, name string, open func(t *testing.T, r Release, data []byte)) {
+	t.Helper()
+	releases := slices.DeleteFunc(slices.Clone(All), func(r Release) bool { return !slices.Contains(r.files, name) })
+	if len(releases) == 0 {
+		t.Fatalf("no release lists %s", name)
+	}
+	for _, r := range releases {
+		t.Run(r.String(), func(t *testing.T) {
+			data, err := r.File(name)
+			if err != nil {
 				t.Fatal(err)
 			}
-			at := func(path string) string { return filepath.Join(dir, path) }
-			read := func(path string) []byte {
-				data, err := os.ReadFile(at(path))
-				if err != nil {
-					t.Fatal(err)
-				}
-				return data
-			}
-			c := openCluster(t, read(layout.ClusterFile))
-			if env := c.Spec.Agent.FetchEnv(); env != string(read(layout.FetchEnv)) {
-				t.Errorf("%s would be written as\n%s", layout.FetchEnv, env)
-			}
-			openDevice(t, read(layout.Device), name, i)
-			inst := openState(t, at(layout.Elect), c, name)
-			openJournal(t, at(layout.Journal), name)
-			openCertificates(t, at(layout.PKI), inst)
+			open(t, r, data)
 		})
 	}
 }
 
-func openCluster(t *testing.T, data []byte) cluster.Cluster {
+func unpack(t *testing.T, r Release, server string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := r.Unpack(server, dir); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func openCluster(t *testing.T, r Release, data []byte) cluster.Cluster {
 	t.Helper()
 	c, problems := cluster.ParseServer("cluster.yaml", data)
 	if err := cluster.Err(problems); err != nil {
@@ -69,7 +108,7 @@ func openCluster(t *testing.T, data []byte) cluster.Cluster {
 	if diff := cmp.Diff(string(data), string(again)); err != nil || diff != "" {
 		t.Errorf("the cluster file would be written otherwise (%v; -stored +today):\n%s", err, diff)
 	}
-	if c.Spec.ID != id || c.Spec.Servers.Expect != 5 || c.Spec.Ports.Directory != 9763 || len(c.Secret.Reveal()) != 44 {
+	if c.Spec.ID != r.id || c.Spec.Servers.Expect != 5 || c.Spec.Ports.Directory != 9763 || len(c.Secret.Reveal()) != 44 {
 		t.Errorf("the cluster file is read as %+v", c)
 	}
 	return c
@@ -93,7 +132,7 @@ func openDevice(t *testing.T, data []byte, name string, i int) {
 
 // openState returns the instance. A hash of the cluster file that were another one today
 // would take the server's vote away.
-func openState(t *testing.T, dir string, c cluster.Cluster, name string) string {
+func openState(t *testing.T, r Release, dir string, c cluster.Cluster, name string) string {
 	t.Helper()
 	found, err := durable.Read(dir)
 	if err != nil || found.Origin != durable.Loaded {
@@ -116,14 +155,14 @@ func openState(t *testing.T, dir string, c cluster.Cluster, name string) string 
 		t.Errorf("the state would be written as neither slot: %v\n%s", err, again)
 	}
 	decided := s.Decided()
-	if len(decided) != 2 || decided[0].Leader.Name != "cp1" || decided[1].Kind != election.Go || s.GoMarker != (name == "cp1") ||
-		s.Sealed != (election.Sealed{CAHash: ca, Endpoint: "147.75.194.92:6443", Closed: true}) {
+	if len(decided) != 2 || decided[0].Leader.Name != r.founder || decided[1].Kind != election.Go || s.GoMarker != (name == r.founder) ||
+		s.Sealed != (election.Sealed{CAHash: r.ca, Endpoint: "147.75.194.92:6443", Closed: true}) {
 		t.Errorf("the state is read as %+v", s)
 	}
 	return s.Inst
 }
 
-func openJournal(t *testing.T, path, name string) {
+func openJournal(t *testing.T, r Release, path, name string) {
 	t.Helper()
 	entries, err := durable.ReadJournal(path)
 	if err != nil {
@@ -135,7 +174,7 @@ func openJournal(t *testing.T, path, name string) {
 	}
 	want := []string{"role-control-plane done", "kubeadm-join start", "kubeadm-join done"}
 	switch name {
-	case "cp1":
+	case r.founder:
 		want = []string{"role-control-plane done", "kubeadm-init start", "kubeadm-init done", "sealed done"}
 	case "w1", "w2":
 		want[0] = "role-worker done"
@@ -147,7 +186,7 @@ func openJournal(t *testing.T, path, name string) {
 
 // openCertificates holds the authorities against the decree, and the server's own against
 // its instance.
-func openCertificates(t *testing.T, dir, inst string) {
+func openCertificates(t *testing.T, r Release, dir, inst string) {
 	t.Helper()
 	leaf, err := os.ReadFile(filepath.Join(dir, "agent.crt"))
 	if err != nil {
@@ -164,16 +203,14 @@ func openCertificates(t *testing.T, dir, inst string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.PinnedCA(pem, ca); err != nil {
+	if err := plan.PinnedCA(pem, r.ca); err != nil {
 		t.Error(err)
 	}
 }
 
-func TestMessageOpens(t *testing.T) {
-	data, err := File("fence-message.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestMessageOpens(t *testing.T) { eachFile(t, "fence-message.json", openMessage) }
+
+func openMessage(t *testing.T, _ Release, data []byte) {
 	m, err := election.DecodeMessage([]byte(strings.TrimSpace(string(data))))
 	if err != nil {
 		t.Fatal(err)
@@ -189,11 +226,17 @@ func TestMessageOpens(t *testing.T) {
 
 // The speaker of the release goes on while agents are exchanged, and reads what today's
 // agent writes.
-func TestAnnouncementOpens(t *testing.T) {
-	data, err := File("announce.json")
-	if err != nil {
-		t.Fatal(err)
+func TestAnnouncementOpens(t *testing.T) { eachFile(t, "announce.json", openAnnouncement) }
+
+func openAnnouncement(t *testing.T, _ Release, data []byte) {
+	p := readAnnouncement(t, data)
+	if p.Peers[0].AS != 65530 || p.Peers[0].Password != "s3cret-s3cret" || p.Prefixes[0].String() != "147.75.40.8/32" {
+		t.Errorf("the plan is read as %+v", p)
 	}
+}
+
+func readAnnouncement(t *testing.T, data []byte) plan.Announcement {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "announce.json")
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
@@ -206,16 +249,12 @@ func TestAnnouncementOpens(t *testing.T) {
 	if diff := cmp.Diff(string(data), string(again)); err != nil || diff != "" {
 		t.Errorf("it would be written otherwise (%v; -released +today):\n%s", err, diff)
 	}
-	if p.Peers[0].AS != 65530 || p.Peers[0].Password != "s3cret-s3cret" || p.Prefixes[0].String() != "147.75.40.8/32" {
-		t.Errorf("the plan is read as %+v", p)
-	}
+	return p
 }
 
-func TestUpgradeOpens(t *testing.T) {
-	data, err := File("upgrade.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+func TestUpgradeOpens(t *testing.T) { eachFile(t, "upgrade.json", openUpgrade) }
+
+func openUpgrade(t *testing.T, _ Release, data []byte) {
 	dir := t.TempDir()
 	path, again := filepath.Join(dir, "upgrade.json"), filepath.Join(dir, "again.json")
 	if err := os.WriteFile(path, data, 0o600); err != nil {

@@ -20,7 +20,14 @@ import (
 // with every row that was in them.
 func TestReleasedDirectory(t *testing.T) {
 	netns.Need(t) // the databases have the addresses of their servers
-	const decreed = "sha256:f6c9863153c75412a429d3a7ff5a572378c9654674f0f946267edfebdc132ca6"
+	revisions := map[string]uint64{"45a8af9": 0, "6396cf5": 1}
+	for _, r := range released.All {
+		t.Run(r.String(), func(t *testing.T) { continueDirectory(t, r, revisions[r.String()]) })
+	}
+}
+
+func continueDirectory(t *testing.T, release released.Release, revision uint64) {
+	var decreed string
 	hosts := newHosts(t, 3)
 	who := map[string]string{} // the stored instance by that of the test's certificate
 	var peers []netip.AddrPort
@@ -29,14 +36,14 @@ func TestReleasedDirectory(t *testing.T) {
 		lendAddress(t, address.Addr())
 		peers = append(peers, address)
 		disk := t.TempDir()
-		if err := released.Unpack(released.Servers[i], disk); err != nil {
+		if err := release.Unpack(released.Servers[i], disk); err != nil {
 			t.Fatal(err)
 		}
 		found, err := durable.Read(filepath.Join(disk, layout.Elect))
 		if err != nil || found.State == nil {
 			t.Fatalf("the fence's state of %s: %+v, %v", released.Servers[i], found, err)
 		}
-		who[h.config.Inst] = found.State.Inst
+		who[h.config.Inst], decreed = found.State.Inst, found.State.Sealed.CAHash
 		h.config.Dir, h.config.Address = DataDir(filepath.Join(disk, layout.Directory), 0, 0), address
 		h.config.Inst, h.config.CAHash, h.config.Right = found.State.Inst, decreed, nil
 	}
@@ -69,7 +76,7 @@ func TestReleasedDirectory(t *testing.T) {
 		t.Errorf("members (-want +got):\n%s", diff)
 	}
 	spec, err := hosts[2].client.Spec(deadline(t), -1)
-	if err != nil || spec == nil || spec.Revision != 0 || spec.ControlPlanes != 3 || len(spec.Text) < 1000 {
+	if err != nil || spec == nil || spec.Revision != revision || spec.ControlPlanes != 3 || len(spec.Text) < 1000 {
 		t.Errorf("the spec: %+v, %v", spec, err)
 	}
 	records, err := hosts[0].client.Records(deadline(t))

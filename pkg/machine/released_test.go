@@ -2,13 +2,16 @@ package machine
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/test/released"
 )
@@ -52,5 +55,36 @@ func TestReleasedSpec(t *testing.T) {
 	written, err := os.ReadFile(again)
 	if diff := cmp.Diff(string(data), string(written)); err != nil || diff != "" {
 		t.Errorf("it would be written otherwise (%v; -released +today):\n%s", err, diff)
+	}
+}
+
+// The turn, the timeline and the spec that release 6396cf5 stored.
+func TestReleasedUpkeepFiles(t *testing.T) {
+	release, dir := released.All[1], t.TempDir()
+	data, err := release.File("turn.json")
+	if err == nil {
+		err = errors.Join(release.Unpack("cp1", dir), os.WriteFile(dir+layout.Turn, data, 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := bootstrap.Turn{Task: member.TaskUpgrade, Goal: "v1.36.8", Begun: true}
+	if got, err := turnFile(dir + layout.Turn).Load(); err != nil || got != want {
+		t.Errorf("the turn is read as %+v, %v", got, err)
+	}
+	var kept keptMarks
+	if err := readJSON(dir+layout.Marks, &kept); err != nil || kept.Version != 1 || len(kept.Marks) != 15 || kept.Marks[14].Doing != string(member.Ready) {
+		t.Errorf("the timeline is read as %+v, %v", kept, err)
+	}
+	if data, err = os.ReadFile(dir + layout.ClusterFile); err != nil {
+		t.Fatal(err)
+	}
+	own, problems := cluster.ParseServer("cluster.yaml", data)
+	if err := cluster.Err(problems); err != nil {
+		t.Fatal(err)
+	}
+	r := OpenRevisions(own, dir+layout.Spec)
+	if spec, err := r.Running(); err != nil || spec.Revision != 1 || r.Effective().Spec.Servers.Enrol.By != cluster.EnrolKnown {
+		t.Errorf("the server runs %+v, %v", spec, err)
 	}
 }

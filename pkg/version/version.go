@@ -4,9 +4,11 @@
 package version
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
@@ -15,8 +17,8 @@ import (
 
 // Build is what a program is.
 type Build struct {
-	Version    string `json:"version"`  // of the module: a tag, or (devel)
-	Commit     string `json:"commit"`   // with + when files had changed; unknown outside of a checkout
+	Version    string `json:"version"`  // of the module: a tag, a pseudo-version, or (devel)
+	Commit     string `json:"commit"`   // a hash, with + if files were modified; refs/tags/TAG after go install of a tag; or unknown
 	Go         string `json:"go"`       // the compiler
 	Platform   string `json:"platform"` // linux/amd64
 	APIVersion string `json:"apiVersion"`
@@ -25,32 +27,49 @@ type Build struct {
 
 // This is the program that runs.
 func This() Build {
-	b := Build{
-		Version: "(devel)", Commit: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-		APIVersion: cluster.APIVersion, Kubernetes: cluster.AcceptedVersions,
-	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		return b
+		info = &debug.BuildInfo{}
 	}
-	if info.Main.Version != "" {
-		b.Version = info.Main.Version
+	return describe(info)
+}
+
+func describe(info *debug.BuildInfo) Build {
+	return Build{
+		Version: cmp.Or(info.Main.Version, "(devel)"), Commit: commit(info),
+		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
+		APIVersion: cluster.APIVersion, Kubernetes: cluster.AcceptedVersions,
 	}
-	changed := ""
+}
+
+// pseudoVersion matches the timestamp and abbreviated hash that end the version of an
+// untagged commit.
+var pseudoVersion = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})$`)
+
+// commit names the source of a build as precisely as the build information allows.
+func commit(info *debug.BuildInfo) string {
+	var revision, modified string
 	for _, s := range info.Settings {
-		switch s.Key {
-		case "vcs.revision":
-			b.Commit = s.Value
-		case "vcs.modified":
-			if s.Value == "true" {
-				changed = "+"
-			}
+		switch {
+		case s.Key == "vcs.revision":
+			revision = s.Value
+		case s.Key == "vcs.modified" && s.Value == "true":
+			modified = "+"
 		}
 	}
-	if b.Commit != "unknown" {
-		b.Commit += changed
+	if revision != "" {
+		return revision + modified
 	}
-	return b
+	// A vendored or replaced module has no checksum here, and may differ from its version.
+	if info.Main.Sum == "" {
+		return "unknown"
+	}
+	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil {
+		return m[1]
+	}
+	// A tagged module does not contain its hash: a commit cannot record its own, and Go
+	// disables git's export-subst. The ref names the same commit to any git command.
+	return "refs/tags/" + info.Main.Version
 }
 
 // Write prints the build of a program, for a person or as JSON.

@@ -17,8 +17,12 @@ trap 'rm -rf "$stage"' EXIT
 # The commit gives version and dates, so that its packages have the same bytes everywhere.
 git() { command git -c safe.directory="$PWD" "$@"; }
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-VERSION=$(git describe --tags --exact-match --match 'v*' 2>/dev/null || date -u -d "@$SOURCE_DATE_EPOCH" +0.0.0-git%Y%m%d%H%M%S)
-export SOURCE_DATE_EPOCH VERSION
+# A release may share its commit with a release candidate. Take the highest tag, as Go does.
+VERSION=$(git -c versionsort.suffix=- tag --points-at HEAD --sort=v:refname --list 'v[0-9]*' | tail -n 1)
+VERSION=${VERSION:-$(date -u -d "@$SOURCE_DATE_EPOCH" +0.0.0-git%Y%m%d%H%M%S)}
+# Debian requires an email address, and the project has no mailbox.
+MAINTAINER='The muster authors <mustermetal@users.noreply.github.com>'
+export SOURCE_DATE_EPOCH VERSION MAINTAINER
 
 echo "package: compiling nfpm from its pinned source (cold: about a minute)" >&2
 env CGO_ENABLED=0 GOFLAGS= go -C images/nfpm build -o "$stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -30,7 +34,16 @@ gzip -9n "$stage"/usr/share/man/*/*
 install -D -m 644 -t "$stage/units" units/muster*.service units/kubeadm-*.service
 (cd "$stage/units" && printf 'disable %s\n' *) >"$stage/20-muster.preset"
 cp -r images/disk.sh images/disk "$stage"
-cp LICENSE "$stage/usr/share/doc/muster/copyright"
+cp -r images/nfpm/debian "$stage"
+# The changelog's version must be the package's, where nfpm writes v1.0.0-rc.1 as 1.0.0~rc.1.
+gzip -9n >"$stage/debian/changelog.gz" <<END
+muster ($(sed 's/^v//; s/-/~/' <<<"$VERSION")) unstable; urgency=medium
+
+  * Built from commit $(git rev-parse HEAD).
+    Release notes: https://github.com/mustermetal/muster/releases
+
+ -- $MAINTAINER  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
+END
 chmod -R u=rwX,go=rX "$stage"
 
 nfpm=$PWD/images/nfpm

@@ -4,7 +4,7 @@ name: muster-bootstrap
 arch: ${ARCH}
 version: ${VERSION}
 section: admin
-maintainer: The muster authors <https://github.com/mustermetal/muster>
+maintainer: ${MAINTAINER}
 homepage: https://github.com/mustermetal/muster
 license: Apache-2.0
 description: |-
@@ -16,6 +16,7 @@ overrides:
     suggests: [dosfstools, fdisk, mmdebstrap, mtools, qemu-utils, zstd] # for disk.sh
   rpm:
     recommends: [conntrack-tools, ethtool, iproute, iptables, nftables, socat]
+deb: {fields: {Source: muster}}
 rpm: {buildhost: muster}
 contents:
   - {src: bootstrap, dst: /usr/lib/muster/bootstrap}
@@ -30,3 +31,6 @@ contents:
   - {src: usr/share/zsh/site-functions/_bootstrap, dst: /usr/share/zsh/vendor-completions/, packager: deb}
   - {src: usr/share/zsh/site-functions/_bootstrap, dst: /usr/share/zsh/site-functions/, packager: rpm}
   - {src: usr/share/doc/muster, dst: /usr/share/doc/muster-bootstrap, type: tree}
+  - {src: debian/changelog.gz, dst: /usr/share/doc/muster-bootstrap/, packager: deb}
+  - {src: debian/copyright, dst: /usr/share/doc/muster-bootstrap/, packager: deb}
+  - {src: debian/bootstrap.lintian-overrides, dst: /usr/share/lintian/overrides/muster-bootstrap, packager: deb}

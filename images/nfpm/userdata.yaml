@@ -3,12 +3,14 @@ name: muster-userdata
 arch: ${ARCH}
 version: ${VERSION}
 section: admin
-maintainer: The muster authors <https://github.com/mustermetal/muster>
+maintainer: ${MAINTAINER}
 homepage: https://github.com/mustermetal/muster
 license: Apache-2.0
 description: |-
   writes user-data with which bare-metal servers become a Kubernetes cluster
-  It checks a cluster file, pins what servers install, and renders for cloud-init or Ignition.
+  It checks a cluster file, pins what servers install, and renders for
+  cloud-init or Ignition.
+deb: {fields: {Source: muster}}
 rpm: {buildhost: muster}
 contents:
   - {src: userdata, dst: /usr/bin/userdata}
@@ -18,3 +20,6 @@ contents:
   - {src: usr/share/zsh/site-functions/_userdata, dst: /usr/share/zsh/vendor-completions/, packager: deb}
   - {src: usr/share/zsh/site-functions/_userdata, dst: /usr/share/zsh/site-functions/, packager: rpm}
   - {src: usr/share/doc/muster, dst: /usr/share/doc/muster-userdata, type: tree}
+  - {src: debian/changelog.gz, dst: /usr/share/doc/muster-userdata/, packager: deb}
+  - {src: debian/copyright, dst: /usr/share/doc/muster-userdata/, packager: deb}
+  - {src: debian/userdata.lintian-overrides, dst: /usr/share/lintian/overrides/muster-userdata, packager: deb}

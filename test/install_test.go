@@ -105,7 +105,15 @@ func TestScripts(t *testing.T) {
 	if _, err := exec.LookPath("shellcheck"); err != nil {
 		t.Skip("shellcheck is missing; make test installs it")
 	}
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", "find ../images/disk* ../images/package.sh -type f -perm -100 -exec shellcheck {} +").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", "find ../images/disk* ../images/package.sh ../images/check-packages.sh ../.github -type f -perm -100 -exec shellcheck {} +").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// TestCheckPackagesWithoutPackages guards against a check that passes because it checked nothing.
+func TestCheckPackagesWithoutPackages(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "../images/check-packages.sh", t.TempDir())
+	if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 66 || !strings.Contains(string(out), "run make dist") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -45,6 +45,8 @@ muster ($(sed 's/^v//; s/-/~/' <<<"$VERSION")) unstable; urgency=medium
  -- $MAINTAINER  $(date -u -R -d "@$SOURCE_DATE_EPOCH")
 END
 chmod -R u=rwX,go=rX "$stage"
+# nfpm ignores SOURCE_DATE_EPOCH for the files of a tree.
+find "$stage" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
 
 nfpm=$PWD/images/nfpm
 cd "$stage"

@@ -113,9 +113,8 @@ func form(t *testing.T, s shape) *formation {
 	return c
 }
 
-// begin makes a rig without servers.
-func begin(t *testing.T, image rig.Image) *formation {
-	t.Helper()
+// limited ends in time for a test to remove its servers.
+func limited(t *testing.T) context.Context {
 	limit := 90 * time.Minute
 	if end, ok := t.Deadline(); ok { // what go test kills leaves its servers behind
 		const clearing = 20 * time.Second
@@ -123,6 +122,13 @@ func begin(t *testing.T, image rig.Image) *formation {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
+	return ctx
+}
+
+// begin makes a rig without servers.
+func begin(t *testing.T, image rig.Image) *formation {
+	t.Helper()
+	ctx := limited(t)
 	dir := filepath.Join(t.TempDir(), "rig")
 	r, err := rig.New(ctx, rig.Options{Name: fmt.Sprintf("e2e%d", os.Getpid()), Dir: dir, Image: image})
 	if err != nil {

@@ -82,7 +82,7 @@ func (c *formation) awaitThree() {
 		if s.Role != member.ControlPlane || s.Phase != member.Ready {
 			return s.Phase == member.Ready
 		}
-		return s.Restore+s.Etcd == "" && s.Health.Etcd != nil && len(s.Health.Etcd.Voters) == 3
+		return s.Restore+s.Etcd == "" && s.Health != nil && s.Health.Etcd != nil && len(s.Health.Etcd.Voters) == 3
 	})
 	for _, s := range c.servers[1:3] {
 		c.contains(c.etcdHeader(s)["cluster_id"], c.etcdHeader(c.servers[0])["cluster_id"])

@@ -1,0 +1,95 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/test/rig"
+)
+
+// TestDemo is CI's formation: make demo, and the restore that make disaster prints.
+func TestDemo(t *testing.T) {
+	testImage(t)
+	dir := filepath.Join(t.TempDir(), "demo")
+	c := &formation{t: t, ctx: limited(t)}
+	demo := func(args ...string) string {
+		t.Helper()
+		return c.run(append([]string{"go", "run", "-trimpath", "../demo", "--name", fmt.Sprintf("e2e%d", os.Getpid()), "--dir", dir,
+			"--agent", binary(t, "bootstrap"), "--userdata", binary(t, "userdata"), "--deadline", "8m"}, args...)...)
+	}
+	t.Cleanup(func() {
+		var err error
+		if c.rig, err = rig.Open(dir, nil); err == nil && t.Failed() {
+			c.explain(t)
+		}
+		if err := rig.Destroy(context.WithoutCancel(c.ctx), dir, nil); err != nil {
+			t.Error(err)
+		}
+	})
+	// The demo changes the rig from another process. Control planes come first, as in form.
+	reopen := func() {
+		var err error
+		c.rig, err = rig.Open(dir, nil)
+		c.must(err)
+		for i, s := range c.servers {
+			c.servers[i], err = c.rig.Server(s.Name)
+			c.must(err)
+		}
+	}
+
+	said := demo()
+	t.Log(said)
+	c.contains(said, "$ userdata init demo", "$ userdata check", "$ userdata render > user-data", "5 of 5 nodes are Ready", "served by node")
+	if strings.Contains(said, ": warning: ") || !strings.Contains(said, "warnings about the added lines") {
+		t.Error("the warnings of userdata are not folded into one line")
+	}
+	if pods := regexp.MustCompile(`(?m)^kube-flannel +\S+ +1/1 +Running`).FindAllString(said, -1); len(pods) != 5 {
+		t.Errorf("flannel runs on %d of 5 servers", len(pods))
+	}
+	reopen()
+	for _, role := range []member.Role{member.ControlPlane, member.Worker} {
+		c.servers = append(c.servers, slices.DeleteFunc(c.rig.Servers(), func(s *rig.Server) bool { return c.status(s).Role != role })...)
+	}
+	survivor := c.servers[0]
+	c.awaitThree()
+	testEtcd(t, c, 3)
+	testOneInit(t, c)
+	testEncryption(t, c, c.servers[:3])
+	c.contains(c.sh(survivor, "bootstrap status"), "door: closed")
+	c.sh(survivor, "kubectl create secret generic before --from-literal=a=b")
+
+	said = demo("--disaster")
+	reopen()
+	command := regexp.MustCompile(`(bootstrap restore --confirm-dead \S+) --yes`).FindStringSubmatch(said)
+	if command == nil {
+		t.Fatalf("make disaster prints no restore command:\n%s", said)
+	}
+	c.contains(said, "make shell NAME="+survivor.Name)
+	c.contains(demo("--shell", "cp1", "hostname"), survivor.Name)
+	c.restore(survivor, command[1])
+	c.contains(c.kubectl("get", "secret", "before", "-o", "jsonpath={.data.a}"), "Yg==")
+
+	demo("--disaster")
+	reopen()
+	c.awaitThree()
+	web := "http://" + strings.TrimSpace(c.kubectl("get", "service", "web", "-o", "jsonpath={.status.loadBalancer.ingress[0].ip}"))
+	c.eventually(time.Minute, "the Service to answer after the restore", func() error {
+		_, err := c.rig.ToR().Exec(c.ctx, "curl", "-sf", "-m", "5", web)
+		return err
+	})
+	// The rig builds CoreDNS with few plugins; it becomes ready only if they suit the Corefile.
+	c.kubectl("-n", "kube-system", "rollout", "status", "deployment/coredns", "--timeout=4s")
+
+	demo("--down")
+	if _, err := os.Stat(dir); !os.IsNotExist(err) {
+		t.Errorf("make demo-down left %s: %v", dir, err)
+	}
+}

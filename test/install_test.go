@@ -105,7 +105,7 @@ func TestScripts(t *testing.T) {
 	if _, err := exec.LookPath("shellcheck"); err != nil {
 		t.Skip("shellcheck is missing; make test installs it")
 	}
-	if out, err := exec.CommandContext(t.Context(), "sh", "-c", "find ../images/disk* ../images/package.sh ../images/check-packages.sh ../.github -type f -perm -100 -exec shellcheck {} +").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", "find ../.ci/run *.sh ../images/disk* ../images/package.sh ../images/check-packages.sh ../.github -type f -perm -100 -exec shellcheck {} +").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }

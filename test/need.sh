@@ -2,7 +2,8 @@
 # Installs the Debian packages that a make target lacks, and says which and why.
 # It looks for the commands themselves, so a machine that has them is not touched.
 #
-#   test/need.sh build|test|e2e|pages|dist|emulation|machines|arm64
+#   test/need.sh build|test|e2e|pages|dist|packages|emulation|machines|arm64
+# shellcheck disable=SC2034 # the argument selects a table by its name
 set -euo pipefail
 
 PATH=$PATH:/usr/sbin:/sbin
@@ -54,6 +55,8 @@ esac
 dist="$build
 $compiler gcc-$cross-linux-gnu links the agent for the other architecture
 git                       git                    the release names its commit"
+packages="
+lintian                   lintian                checks the .deb files"
 emulation="$dist
 qemu-aarch64-static       qemu-user-static       runs the agent for arm64"
 machines="$e2e
@@ -74,11 +77,11 @@ qemu-system-aarch64       qemu-system-arm        the machine
 /usr/lib/ipxe/qemu/efi-virtio.rom ipxe-qemu      its network card"
 
 case ${1:-} in
-build | test | e2e | pages | dist | emulation | machines | arm64) table=${!1} ;;
-*) echo "usage: test/need.sh build|test|e2e|pages|dist|emulation|machines|arm64" >&2; exit 64 ;;
+build | test | e2e | pages | dist | packages | emulation | machines | arm64) table=${!1} ;;
+*) echo "usage: test/need.sh build|test|e2e|pages|dist|packages|emulation|machines|arm64" >&2; exit 64 ;;
 esac
 
-packages=()
+missing=()
 while read -r what package why; do
 	[ -n "$what" ] || continue
 	case $what in
@@ -86,23 +89,23 @@ while read -r what package why; do
 	*) ! command -v "$what" >/dev/null || continue ;;
 	esac
 	echo "make: $package is missing ($why); installing it" >&2
-	packages+=("$package")
+	missing+=("$package")
 done <<<"$table"
-[ ${#packages[@]} -gt 0 ] || exit 0
+[ ${#missing[@]} -gt 0 ] || exit 0
 
 if ! command -v apt-get >/dev/null; then
-	echo "make: there is no apt-get here; install what provides: ${packages[*]}" >&2
+	echo "make: there is no apt-get here; install what provides: ${missing[*]}" >&2
 	exit 69
 fi
 as_root=()
 if [ "$(id -u)" != 0 ]; then
 	if ! command -v sudo >/dev/null; then
-		echo "make: installing packages needs root, and there is no sudo; as root: apt-get install ${packages[*]}" >&2
+		echo "make: installing packages needs root, and there is no sudo; as root: apt-get install ${missing[*]}" >&2
 		exit 77
 	fi
 	as_root=(sudo)
 fi
-has() { case " ${packages[*]} " in *" $1 "*) return 0 ;; esac; return 1; }
+has() { case " ${missing[*]} " in *" $1 "*) return 0 ;; esac; return 1; }
 if has cloud-init && [ ! -e /etc/cloud/cloud-init.disabled ]; then
 	echo "make: writing /etc/cloud/cloud-init.disabled, so that cloud-init never acts on this machine" >&2
 	"${as_root[@]}" mkdir -p /etc/cloud
@@ -120,11 +123,11 @@ install() {
 		((tries < 119)) || echo "make: another program is installing packages; waiting for it" >&3
 		sleep 5
 	done
-	apt install -y --no-install-recommends "${packages[@]}"
+	apt install -y --no-install-recommends "${missing[@]}"
 }
 if ! install 3>&2 >"$log" 2>&1; then
 	tail -n 20 "$log" >&2
-	echo "make: apt-get install ${packages[*]} failed; its last lines stand above" >&2
+	echo "make: apt-get install ${missing[*]} failed; its last lines stand above" >&2
 	exit 69
 fi
 for service in bird2:bird.service frr:frr.service prometheus:prometheus.service; do

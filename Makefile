@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root sysroot
+.PHONY: help build install dist test fuzz check-race check-released check-apiserver check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -20,19 +20,23 @@ UNWARN = { grep --line-buffered -vE "^\# .*(\.test|cmd/bootstrap)$$|/ld: .*: in 
 VCS := $(shell git rev-parse HEAD >/dev/null 2>&1 && echo auto || echo false)
 # Programs that reach no C library.
 PURE = env CGO_ENABLED=0 GOFLAGS=
+# Compilers, linkers and tests are faster when they collect garbage less often.
+QUICK = GOGC=400 GOMEMLIMIT=2GiB
+# With the flags of bin/userdata, so that their packages are compiled once.
+GO_RUN = $(PURE) go run -trimpath
 
 help: ## list the targets
-	sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | awk -F'\t' '{ printf "  make %-11s %s\n", $$1, $$2 }'
+	sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | awk -F'\t' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 build: go sysroot ## build bin/userdata and bin/bootstrap
 	mkdir -p bin
-	$(PURE) go build -trimpath -buildvcs=$(VCS) -ldflags '-s -w' -o bin/userdata ./cmd/userdata
+	$(PURE) $(QUICK) go build -trimpath -buildvcs=$(VCS) -ldflags '-s -w' -o bin/userdata ./cmd/userdata
 	$(DQLITE)
 	# grpcnotrace: GoBGP's gRPC otherwise links html/template, whose use of reflection
 	# keeps 4 MB of methods that nobody calls. nethttpomithttp2: 0.5 MB; the agent
 	# asks and answers in HTTP/1.1, which mirrors and API servers all speak. -l: inlining
 	# outside the runtime and cryptography costs 2 MB, and the agent mostly waits.
-	go build -gcflags=all=-l -gcflags={runtime,internal/...,sync/...,math/...,crypto/internal/...,vendor/golang.org/x/crypto/...}= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
+	$(QUICK) go build -gcflags=all=-l -gcflags={runtime,internal/...,sync/...,math/...,crypto/internal/...,vendor/golang.org/x/crypto/...}= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
 install: ## install both programs, manual pages and completions that make build made: PREFIX=/usr/local DESTDIR=
 	DESTDIR="$(DESTDIR)" PREFIX="$(or $(PREFIX),/usr/local)" images/install.sh bin
@@ -46,19 +50,43 @@ dist: go ## build a release into dist/, with packages and checksums (CHECK=1: tw
 # run at once, too, as many tests wait.
 RACE := $(addprefix ./pkg/,gossip discovery events rpc identity metadata network firewall)
 LARGE := ./pkg/election ./pkg/bootstrap
+TEST_RACE = env -u CGO_CFLAGS -u CGO_LDFLAGS -u CC GOFLAGS= CGO_ENABLED=1 $(QUICK) go test -race -timeout 20m
 
-test: build ## vet and test everything that needs no servers (ALL=1: as CI does, with the long searches)
+test: build ## vet and test everything that needs no servers (ALL=1: with the long searches)
 	test/need.sh test
 	[ $$(id -u) = 0 ] || echo "make test: not root: tests in network namespaces and with mounts are skipped" >&2
 	$(DQLITE)
 	# Go's linker takes half the time of C's; it calls that one for dqlite alone.
 	GOFLAGS=$${GOFLAGS/-linkmode=external /}
 	echo "make test: go vet" >&2
-	go vet ./...
+	$(QUICK) go vet ./...
 	echo "make test: go test" >&2
-	go test $(if $(ALL),,-short -p $$((2 * $$(nproc)))) -timeout 20m $(if $(ALL),./...,$$(go list ./... | grep -vxF "$$(go list $(RACE))")) 2>&1 | $(UNWARN)
+	$(QUICK) go test $(if $(ALL),-count=1,-short -p $$((2 * $$(nproc)))) -timeout 20m $(if $(ALL),./...,$$(go list ./... | grep -vxF "$$(go list $(RACE))")) 2>&1 | $(UNWARN)
 	echo "make test: go test -race" >&2
-	env -u CGO_CFLAGS -u CGO_LDFLAGS -u CC GOFLAGS= CGO_ENABLED=1 go test -race -timeout 20m $(if $(ALL),$(LARGE)) $(RACE)
+	$(TEST_RACE) $(if $(ALL),$(LARGE)) $(RACE)
+
+check-race: go ## run the agent's in-memory clusters with the race detector
+	test/need.sh test
+	$(TEST_RACE) ./pkg/bootstrap
+
+check-released: build ## check this tree against the programs, files and Go API of every release
+	$(DQLITE)
+	go test -timeout 20m ./test/released 2>&1 | $(UNWARN)
+
+check-apiserver: image ## give a real API server the speakers' manifests, and kill Services' assigners in every round
+	MUSTER_COMPONENTS=$$(ls -dt $(MUSTER_CACHE)/components-*/bin | head -n 1) $(PURE) go test -count=1 ./pkg/speakers
+	$(PURE) go test -count=1 -timeout 1h ./pkg/loadbalancer -deep
+
+check-packages: dist ## check the .deb files of make dist with lintian
+	test/need.sh packages
+	images/check-packages.sh dist
+
+# The image comes first, because tests skip when its programs are missing; then the short ones.
+CHECKS := image lint 'test ALL=1' check-apiserver fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence bench-gossip bench \
+	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' crash-table image-test boot-arm64
+
+release-check: go ## run all long tests, for most of a day, and print a table (CHECKS="fuzz 'test ALL=1'": only these)
+	test/release-check.sh bin/release-check $(CHECKS)
 
 # Package, function and inputs of each fuzz test: some 70 s on two cores. A count,
 # because go test calls it a failure now and then when time runs out within an
@@ -92,12 +120,12 @@ check-kubeadm: go ## show what is rendered for kubeadm to that of the next Kuber
 		-ldflags "-s -w -X $$stamp.gitVersion=$$version -X $$stamp.gitMajor=1 -X $$stamp.gitMinor=$${minor%%.*}" k8s.io/kubernetes/cmd/kubeadm
 	MUSTER_KUBEADM=$(CURDIR)/bin/kubeadm-next $(PURE) go test -count=1 -v -run 'TestRealKubeadmValidates|DryRun' ./pkg/kubeadm
 
-image: root build ## build the disk of the test servers (cold: about 10 minutes)
+image: preflight build ## build the disk of the test servers
 	test/need.sh e2e
-	$(PURE) go run ./images/recipe --agent bin/bootstrap > bin/image.json
+	$(GO_RUN) ./images/recipe --agent bin/bootstrap > bin/image.json
 
 e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1: also what takes long; RUN=TestYears: one test)
-	MUSTER_E2E=$(if $(ALL),all,1) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -p 1 -timeout $(if $(ALL),5h,60m) -run '$(RUN)' ./test/rig/... ./test/e2e/...
+	MUSTER_E2E=$(if $(ALL),all,1) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -p 1 -timeout $(if $(ALL),5h,60m) -run '$(value RUN)' ./test/rig/... ./test/e2e/...
 
 check-pages: go ## look at the report in Chromium, keep the pictures in bin/pages, and check the metrics with promtool
 	test/need.sh pages
@@ -110,7 +138,7 @@ check-arm64: go ## build the agent for arm64, and run some of its commands in em
 
 image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (about an hour; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
 	test/need.sh machines
-	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(RUN)' ./test/machines
+	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(value RUN)' ./test/machines
 
 boot-arm64: build check-arm64 ## make a disk for arm64, and boot it in QEMU; needs binfmt_misc
 	test/need.sh arm64
@@ -125,10 +153,10 @@ crash-table: image ## take the power from a server at every point of its way int
 	printf '| where the power went | on the disk then | on the disk at power-on | run again | ready after |\n|---|---|---|---|---|\n'
 	cat bin/crash-table.md
 
-faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agents under faults: make faults RUNS=200 SEED=1 AGENT=race SHORT=1
+faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agents under faults: make faults RUNS=200 SEED=1 AGENT=race SHORT=1 RUN=TestDoor
 	test/need.sh e2e
 	MUSTER_FAULTS=1 MUSTER_AGENT=$(CURDIR)/bin/bootstrap$(if $(filter race,$(AGENT)),-race) MUSTER_FAULTS_RUNS=$(or $(RUNS),5) MUSTER_FAULTS_SEED=$(SEED) \
-		$(PURE) go test -count=1 -v $(if $(SHORT),-short) -timeout 12h ./test/faults
+		$(PURE) go test -count=1 -v $(if $(SHORT),-short) -timeout 12h -run '$(value RUN)' ./test/faults
 
 # The agent with the race detector in it, linked statically all the same.
 .PHONY: bin/bootstrap-race
@@ -137,29 +165,25 @@ bin/bootstrap-race: go sysroot
 	$(DQLITE)
 	go build -race -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o $@ ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
-demo: root build ## form 3 control planes and 2 workers and leave them running
+demo: preflight build ## form 3 control planes and 2 workers and leave them running
 	test/need.sh e2e
-	$(PURE) go run ./test/demo
+	$(GO_RUN) ./test/demo
 
 demo-down: root ## stop the demo and remove its traces
-	$(PURE) go run ./test/demo --down
+	$(GO_RUN) ./test/demo --down
 
-disaster: root ## take the power from two control planes of the demo, and say what to type; again: give it back
-	$(PURE) go run ./test/demo --disaster
+disaster: root ## power off two control planes of the demo, and say what to type; again: power them on
+	$(GO_RUN) ./test/demo --disaster
 
-shell: root ## open a shell on a server of the demo: make shell NAME=cp1
-	if [ -z "$(NAME)" ]; then
-		echo "make shell: which server? for instance: make shell NAME=cp1" >&2
-		exit 64
-	fi
-	$(PURE) go run ./test/demo --shell "$(NAME)"
+shell: root ## open a shell on a control plane of the demo (NAME=node3: on that server)
+	$(GO_RUN) ./test/demo --shell "$(or $(NAME),any)"
 
 lab: go ## tell the servers of a lab what they are: make lab INVENTORY=lab.yaml LISTEN=10.99.14.1:80
-	$(PURE) go run ./test/labmetadata --inventory "$(or $(INVENTORY),lab.yaml)" --listen "$(or $(LISTEN),:80)" $(if $(FILES),--files "$(FILES)")
+	$(GO_RUN) ./test/labmetadata --inventory "$(or $(INVENTORY),lab.yaml)" --listen "$(or $(LISTEN),:80)" $(if $(FILES),--files "$(FILES)")
 
-bench: root build ## measure against the budgets
+bench: preflight build ## measure against the budgets
 	test/need.sh e2e
-	$(PURE) go run ./test/bench
+	$(GO_RUN) ./test/bench
 
 bench-gossip: go ## measure the roll call of 1,000 servers in virtual time, of 100 processes in namespaces (root; 8 minutes)
 	test/need.sh test
@@ -173,7 +197,7 @@ lint: go sysroot bin/golangci-lint ## run golangci-lint
 
 bin/golangci-lint: test/lint/go.mod test/lint/go.sum
 	echo "make lint: compiling golangci-lint from its pinned source (about 2 minutes)" >&2
-	$(PURE) go -C test/lint build -trimpath -ldflags '-s -w' -o $(CURDIR)/$@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	$(PURE) $(QUICK) go -C test/lint build -trimpath -ldflags '-s -w' -o $(CURDIR)/$@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
 sysroot:
 	test/need.sh build
@@ -194,6 +218,14 @@ go:
 		echo "make: this is $$version; muster needs Go 1.26 or newer: https://go.dev/dl/" >&2
 		exit 69
 	fi
+
+# flannel requires a recent patch release of Go, which Go downloads unless GOTOOLCHAIN forbids it.
+preflight: go
+	if ! said=$$(go -C images/components/kubernetes list -m 2>&1); then
+		echo "make: this Go cannot compile the test servers' programs ($$said). Install a newer one: https://go.dev/dl/" >&2
+		exit 69
+	fi
+	test/preflight.sh "$(MAKECMDGOALS)" $(MUSTER_CACHE)
 
 root:
 	if [ $$(id -u) != 0 ]; then

@@ -107,10 +107,11 @@ func TestExamples(t *testing.T) {
 	}
 }
 
+// buildUserdata uses the flags of make build, whose packages are in the build cache.
 func buildUserdata(t *testing.T) (bin string) {
 	t.Helper()
 	bin = t.TempDir()
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(bin, "userdata"), "../cmd/userdata")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", filepath.Join(bin, "userdata"), "../cmd/userdata")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building userdata: %v\n%s", err, out)

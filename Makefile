@@ -85,7 +85,7 @@ check-packages: dist ## check the .deb files of make dist with lintian
 CHECKS := image lint 'test ALL=1' check-apiserver fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence bench-gossip bench \
 	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' crash-table image-test boot-arm64
 
-release-check: go ## run all long tests, for most of a day, and print a table (CHECKS="fuzz 'test ALL=1'": only these)
+release-check: go ## run all long tests, for many hours, and print a table (CHECKS="fuzz 'test ALL=1'": only these)
 	test/release-check.sh bin/release-check $(CHECKS)
 
 # Package, function and inputs of each fuzz test: some 70 s on two cores. A count,

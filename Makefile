@@ -29,6 +29,7 @@ help: ## list the targets
 	sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | awk -F'\t' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 build: go sysroot ## build bin/userdata and bin/bootstrap
+	[ -e bin/bootstrap ] || echo "make: compiling userdata and bootstrap (about 80 s on two cores, the first time)" >&2
 	mkdir -p bin
 	$(PURE) $(QUICK) go build -trimpath -buildvcs=$(VCS) -ldflags '-s -w' -o bin/userdata ./cmd/userdata
 	$(DQLITE)

@@ -27,7 +27,8 @@ var floors = map[string]int{
 	"pkg/cluster": 0, "pkg/completion": 0, "pkg/device": 0, "pkg/encryption": 0, "pkg/invitation": 0, "pkg/member": 0, "pkg/layout": 0, "units": 0,
 	// Pure functions from nouns to nouns, and how programs talk.
 	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/metrics": 1, "pkg/timeline": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
-	// The flow, the hands, and the generator.
+	"pkg/internal/diskspace": 1,
+	// The flow, the hands, and the generator. Packages below pkg/bootstrap/internal are parts of the flow.
 	"pkg/bootstrap": 2, "cmd/userdata": 2,
 	"pkg/addons": 2, "pkg/announce": 2, "pkg/artifact": 2, "pkg/bake": 2, "pkg/cloudinit": 2, "pkg/directory": 2, "pkg/discovery": 2, "pkg/drive": 2, "pkg/durable": 2, "pkg/events": 2, "pkg/firewall": 2, "pkg/gossip": 2,
 	"pkg/host": 2, "pkg/identity": 2, "pkg/kubeadm": 2, "pkg/loadbalancer": 2, "pkg/metadata": 2, "pkg/network": 2,
@@ -62,7 +63,7 @@ func TestFloors(t *testing.T) {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
-		pkg := strings.TrimPrefix(filepath.ToSlash(filepath.Dir(path)), "../")
+		pkg := owner(strings.TrimPrefix(filepath.ToSlash(filepath.Dir(path)), "../"))
 		if isFree(pkg) {
 			return nil
 		}
@@ -78,6 +79,14 @@ func TestFloors(t *testing.T) {
 			t.Errorf("package %s stands on a floor but has no sources; remove it from the list", pkg)
 		}
 	}
+}
+
+// owner is the package whose floor a package shares: the flow for its internal packages, else itself.
+func owner(pkg string) string {
+	if strings.HasPrefix(pkg, "pkg/bootstrap/internal/") {
+		return "pkg/bootstrap"
+	}
+	return pkg
 }
 
 func isFree(pkg string) bool {
@@ -150,7 +159,7 @@ func checkImports(t *testing.T, path, pkg string) {
 	}
 	for _, full := range fileImports(t, path) {
 		imported, ours := strings.CutPrefix(full, module)
-		if !ours {
+		if !ours || imported != pkg && owner(imported) == pkg {
 			continue
 		}
 		if isFree(imported) {

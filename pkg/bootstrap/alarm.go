@@ -25,9 +25,9 @@ func (l *lookout) watch(ctx context.Context) error {
 			continue
 		}
 		var causes []diagnosis.Cause
-		others := l.everybody()
-		switch pause := time.Duration(len(others)+1) * time.Second; {
-		case !l.troubled(ctx, others):
+		inSight, unseen := l.sight()
+		switch pause := time.Duration(max(1, len(inSight)+len(unseen))) * time.Second; {
+		case !l.troubled(ctx, len(unseen) > 0):
 			due = time.Time{}
 		case due.IsZero():
 			due = time.Now().Add(rand.N(pause))
@@ -68,10 +68,9 @@ func (l *lookout) report(ctx context.Context, problem string) error {
 	return err
 }
 
-func (l *lookout) troubled(ctx context.Context, others []answer) bool {
+func (l *lookout) troubled(ctx context.Context, missing bool) bool {
 	failed, own := l.failed(ctx, Asked{}), l.board.read()
-	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.hands.System.FullDisk() != "" ||
-		slices.ContainsFunc(others, func(a answer) bool { return a.unseen }) ||
+	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.hands.System.FullDisk() != "" || missing ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 

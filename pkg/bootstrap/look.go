@@ -106,19 +106,35 @@ func (l *lookout) everybody() (all []answer) {
 	if !l.connected.Load() {
 		return nil
 	}
+	inSight, unseen := l.sight()
+	all = make([]answer, 0, len(inSight)+len(unseen))
 	seen := map[string]bool{l.self.Inst: true}
-	for _, p := range l.fabric.Gossip.Peers() {
+	for _, p := range inSight {
 		if !seen[p.Inst] {
 			all = append(all, answer{peer: p})
 		}
 		seen[p.Inst] = true
 	}
-	for _, m := range l.fabric.Restore.Members() {
-		if !seen[m.Inst] && !m.Removed && m.HW != member.UnknownHW {
-			all = append(all, answer{peer: Peer{Inst: m.Inst, HW: m.HW, Address: m.Address}, unseen: true})
-		}
+	for _, p := range unseen {
+		all = append(all, answer{peer: p, unseen: true})
 	}
 	return all
+}
+
+// sight returns the servers that gossip sees, and the other members that it does not see.
+func (l *lookout) sight() (inSight, unseen []Peer) {
+	inSight = l.fabric.Gossip.Peers()
+	seen := make(map[string]bool, len(inSight)+1)
+	seen[l.self.Inst] = true
+	for _, p := range inSight {
+		seen[p.Inst] = true
+	}
+	for _, m := range l.fabric.Restore.Members() {
+		if !seen[m.Inst] && !m.Removed && m.HW != member.UnknownHW {
+			unseen = append(unseen, Peer{Inst: m.Inst, HW: m.HW, Address: m.Address})
+		}
+	}
+	return inSight, unseen
 }
 
 // lookAt asks them at once.

@@ -10,7 +10,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// writeClusterUpkeep says what concerns all servers: the newest snapshot, and the end of the CAs.
+// writeClusterUpkeep says what concerns all servers: the newest snapshot, a rollback, and the end of the CAs.
 func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	const caWarning = 2 * 365 * 24 * time.Hour
 	var now, caEnd time.Time
@@ -31,6 +31,11 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 		fmt.Fprintf(w, "snapshot: %s old, revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
 		if one.Recipients == 0 {
 			fmt.Fprintln(w, "WARNING: only the control planes can open this snapshot, so it is lost with them: set spec.upkeep.snapshots.recipients")
+		}
+	}
+	for _, s := range servers {
+		if s.Upkeep.State == member.UpkeepRolledBack {
+			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep does not go on\".\n", s.Name, s.Upkeep.Ordered)
 		}
 	}
 	if !caEnd.IsZero() {

@@ -17,6 +17,14 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "muster sees a problem: {{ $labels.kind }}. Run bootstrap status."}
+      - alert: MusterUpgradeRolledBack
+        expr: muster_upgrade_rolled_back == 1
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} rolled back an upgrade ({{ $labels.component }}), which stops it on all servers. Run bootstrap status."}
+      - alert: MusterUpkeepStuck
+        expr: time() - muster_upkeep_state_timestamp_seconds{state="running"} > 2 * 3600
+        labels: {severity: warning}
+        annotations: {summary: "The {{ $labels.task }} of {{ $labels.instance }} has been running for two hours. Run bootstrap status."}
       - alert: MusterRouterDown
         expr: max by (job, router) (muster_bgp_session_up) == 0
         for: 2m

@@ -113,6 +113,14 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	write("phase_start_timestamp_seconds", "When that phase began.", moment(s.Since))
 	write("votes", "Founding servers in sight.", one(s.Decree.Votes))
 	write("quorum", "Votes that the first decision needs.", one(s.Decree.Quorum))
+	upkeep := series{}
+	if u := s.Upkeep; u.Task != "" {
+		upkeep[labels("task", string(u.Task), "state", u.State)] = u.Since.Unix()
+	}
+	write("upkeep_state_timestamp_seconds", "When this server's upkeep task entered its state.", upkeep)
+	write("upgrade_rolled_back", "Whether this server rolled back an upgrade of Kubernetes or of the agent.", series{
+		labels("component", "kubernetes"): is(s.Upkeep.State == member.UpkeepRolledBack), labels("component", "agent"): is(s.Agent.State == member.AgentReturned),
+	})
 	write("spec_revision", "The revision of the spec that this server runs by.", one(s.Spec.Revision))
 	write("bgp_session_up", "Whether the session to a router is established.", sessions)
 	write("elastic_ip_held", "Elastic IPs on lo.", held)

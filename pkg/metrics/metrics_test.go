@@ -23,6 +23,7 @@ func example() string {
 	slog.New(counts).With("a", "b").Info("route added")
 	day := time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC)
 	s := member.Status{Member: member.Member{Name: "cp\"1\n", Role: member.ControlPlane, Phase: member.Ready}, Since: day, Decree: member.Decree{Votes: 5, Quorum: 4}}
+	s.Upkeep = member.UpkeepStatus{Task: member.TaskUpgrade, State: member.UpkeepRolledBack, Since: day}
 	s.Network = member.NetworkStatus{
 		ElasticIPs: []netip.Prefix{netip.MustParsePrefix("203.0.113.10/32")}, Services: &member.ServicesStatus{Announced: 2},
 		Peers: []member.PeerStatus{{Address: netip.MustParseAddr("169.254.255.1"), State: "established"}, {Address: netip.MustParseAddr("169.254.255.2")}},

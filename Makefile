@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-released check-apiserver check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -70,6 +70,9 @@ check-race: go ## run the agent's in-memory clusters with the race detector
 	test/need.sh test
 	$(TEST_RACE) ./pkg/bootstrap
 
+check-scale: go ## upgrade 100 and 1,000 agents in virtual time, and compare their calls per second
+	MUSTER_SCALE=1 $(PURE) $(QUICK) go test -count=1 -v -timeout 60m -run TestCallsGrowLinearly ./pkg/bootstrap
+
 check-released: build ## check this tree against the programs, files and Go API of every release
 	$(DQLITE)
 	go test -timeout 20m ./test/released 2>&1 | $(UNWARN)
@@ -83,7 +86,7 @@ check-packages: dist ## check the .deb files of make dist with lintian
 	images/check-packages.sh dist
 
 # The image comes first, because tests skip when its programs are missing; then the short ones.
-CHECKS := image lint 'test ALL=1' check-apiserver fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence bench-gossip bench \
+CHECKS := image lint 'test ALL=1' check-apiserver fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
 	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' crash-table image-test boot-arm64
 
 release-check: go ## run all long tests, for many hours, and print a table (CHECKS="fuzz 'test ALL=1'": only these)

@@ -168,3 +168,6 @@ var ErrSurplus = fmt.Errorf("one server more than expected: %w", ErrNotReady)
 
 // ErrRefused says that the server asked will not do it for this caller.
 var ErrRefused = errors.New("refused")
+
+// ErrNoSuchCall says that the agent asked is of a release that does not know the request.
+var ErrNoSuchCall = errors.New("unknown request")

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -44,6 +45,7 @@ const (
 	UpkeepProblem  UpkeepStep = "problem"  // the same of what is wrong with it; no text: nothing any more
 	UpkeepCA       UpkeepStep = "ca"       // send the certificate of the cluster CA
 	UpkeepEdits    UpkeepStep = "edits"    // name what was changed by hand in the manifests here
+	UpkeepTurn     UpkeepStep = "turn"     // say whether the caller may do a task now
 )
 
 // UpkeepRequest asks for one step; the other fields are for a report.
@@ -52,13 +54,34 @@ type UpkeepRequest struct {
 	Task   member.Task `json:"task,omitempty"`
 	Text   string      `json:"text,omitempty"`
 	Failed bool        `json:"failed,omitempty"`
+	Turn   TurnRequest `json:"turn,omitzero"`
+}
+
+// TurnRequest asks whether the caller may do a task now.
+type TurnRequest struct {
+	Task member.Task `json:"task"`
+	// Target is the version of an upgrade, or the sha256 of an agent.
+	Target string `json:"target,omitempty"`
+	// Claimed says that the caller's status has claimed the turn for at least ClaimedFor.
+	Claimed    bool          `json:"claimed,omitempty"`
+	ClaimedFor time.Duration `json:"claimedFor,omitempty"`
+}
+
+// TurnReply answers a TurnRequest.
+type TurnReply struct {
+	Granted bool   `json:"granted,omitempty"`
+	Why     string `json:"why,omitempty"`    // it is not granted, a sentence
+	Yield   bool   `json:"yield,omitempty"`  // a claimed turn must be given back
+	Halted  bool   `json:"halted,omitempty"` // the target was rolled back on another server
+	Ahead   int    `json:"ahead,omitempty"`  // rounds of other servers that come first
 }
 
 // UpkeepReply says what came of a step.
 type UpkeepReply struct {
-	Pods  []string `json:"pods,omitempty"` // drain: who is still there, and why
-	CA    []byte   `json:"ca,omitempty"`   // PEM
-	Edits []string `json:"edits,omitempty"`
+	Pods  []string  `json:"pods,omitempty"` // drain: who is still there, and why
+	CA    []byte    `json:"ca,omitempty"`   // PEM
+	Edits []string  `json:"edits,omitempty"`
+	Turn  TurnReply `json:"turn,omitzero"`
 }
 
 // SnapshotsRequest asks for the list of snapshots.

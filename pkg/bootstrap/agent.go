@@ -179,12 +179,15 @@ func addUpkeep(a *Agent) {
 	s, hands, server, turn := a.session, a.Upkeep, a.server, a.certificates.turn
 	status := &upkeepStatus{session: s, upgrades: hands.Upgrades}
 	server.upkeepServer = &upkeepServer{session: s, directory: server.ownDirectory, kubernetes: a.Kubernetes, upgrades: hands.Upgrades}
+	server.turns = newCoordinator(s, server.statusServer.members, a.Authority)
+	gate := newGate(s, server.upkeepServer, server.statusServer.members, a.Kubernetes, hands.Disk)
+	a.exchange.gate = gate
 	server.snapshotKeeper = &snapshotKeeper{session: s, store: hands.Snapshots, etcd: hands.Etcd, server: server.upkeepServer, rows: server.knownRows}
 	server.caRenewal = &caRenewal{session: s, cas: hands.CAs, directory: server.ownDirectory, server: server.upkeepServer}
 	a.node.version = &joinVersion{session: s, programs: hands.Programs, upgrades: hands.Upgrades, members: server.statusServer.members}
 	a.upkeeper = &upkeeper{
 		session: s, turns: hands.Turns, status: status, kubernetes: a.Kubernetes, server: server.upkeepServer,
-		planeTurn: turn, ips: a.elasticIPs, members: server.statusServer.members, heard: lastHeard{}, touched: map[string]bool{},
+		planeTurn: turn, ips: a.elasticIPs, gate: gate,
 		tasks: []task{
 			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper, renewer: a.certificates},
 			server.caRenewal,

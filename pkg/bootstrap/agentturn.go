@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -13,7 +15,7 @@ import (
 const (
 	// agentSilence is how long a server must not have answered before the others go on
 	// without it; it has its turn when it is back. A reboot is shorter.
-	agentSilence = 10 * time.Minute
+	agentSilence = turns.SkipAfter
 	// agentClaim is how long a server says that it is next before it begins. In that
 	// time every other server hears of it, also one that thought it gone.
 	agentClaim = 10 * time.Second
@@ -87,6 +89,48 @@ func agentTurn(self agentPeer, pinned string, others []agentPeer) (step agentSte
 		return agentWait, "this server, which is not ready", 0
 	}
 	return agentFirst, "", 0
+}
+
+// agentReply turns the result of agentTurn into a reply.
+func agentReply(step agentStep, why string, ahead int) agent.TurnReply {
+	if step == agentWait {
+		why = "waits for " + why
+	}
+	return agent.TurnReply{Granted: step == agentFirst, Yield: step != agentFirst, Halted: step == agentHold, Why: why, Ahead: ahead}
+}
+
+// agentQueue applies agentTurn to a survey. Workers that cannot take their turn are skipped, unless
+// too many are not ready: the new agent may be the cause.
+func agentQueue(self turns.Server, pinned string, servers []turns.Server) agent.TurnReply {
+	peerOf := func(s turns.Server) agentPeer {
+		// One slow answer says little about a server whose claims are in the ledger.
+		answers := !s.Unreachable || s.Upkeep.Coordinated && s.For < turns.YieldAfter
+		p := agentPeer{Inst: s.Inst, Name: s.Name, Role: member.Worker, Answers: answers, Silent: s.For, Ready: s.Ready, Agent: s.Agent}
+		if s.ControlPlane {
+			p.Role = member.ControlPlane
+		}
+		return p
+	}
+	var others, notReady []agentPeer
+	workers := 0
+	for _, s := range servers {
+		if !s.ControlPlane {
+			workers++
+		}
+		switch p := peerOf(s); {
+		case s.Inst == self.Inst, s.Agent.Deferred:
+		case p.Answers && !p.Ready && !s.ControlPlane && s.Agent.State != member.AgentReturned:
+			notReady = append(notReady, p)
+		default:
+			others = append(others, p)
+		}
+	}
+	if len(notReady) > turns.Tolerated(workers) {
+		others = append(others, notReady...)
+	}
+	own := peerOf(self)
+	own.Ready, own.Agent = true, member.AgentStatus{} // it asks only if it is ready and needs the agent
+	return agentReply(agentTurn(own, pinned, others))
 }
 
 // agentOrder puts control planes last.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/member"
@@ -17,7 +16,7 @@ type fakeCalls struct {
 }
 
 func (c fakeCalls) to(ctx context.Context, p agent.Peer) (*Server, agent.Caller, error) {
-	if err := sleep(ctx, time.Millisecond); err != nil {
+	if err := sleep(ctx, c.w.turns.latency()); err != nil {
 		return nil, agent.Caller{}, err
 	}
 	c.w.mu.Lock()
@@ -43,7 +42,7 @@ func (c fakeCalls) Enrol(ctx context.Context, p agent.Peer, r agent.EnrolRequest
 	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.Enrolment, error) { return s.Enrol(ctx, from, r) })
 }
 func (c fakeCalls) Status(ctx context.Context, p agent.Peer) (member.Status, error) {
-	return reach(ctx, c, p, func(s *Server, _ agent.Caller) (member.Status, error) { return s.Status(ctx), nil })
+	return reach(ctx, c, p, func(s *Server, _ agent.Caller) (member.Status, error) { return c.w.turns.shown(s.Status(ctx)), nil })
 }
 func (c fakeCalls) Members(ctx context.Context, p agent.Peer) ([]member.Member, error) {
 	return reach(ctx, c, p, func(s *Server, _ agent.Caller) ([]member.Member, error) { return s.Members(ctx) })

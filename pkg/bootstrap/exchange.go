@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -36,11 +37,9 @@ type Exchange struct {
 	Returned string // why the former program is back
 }
 
-// Pauses between two looks at the other servers' agents. Each look asks all of them,
-// so who is far from its turn looks seldom.
+// Pauses between two looks.
 const (
 	agentLook    = 5 * time.Second
-	agentAhead   = 2 * time.Second // for each server before this one
 	agentSeldom  = 5 * time.Minute
 	agentSettled = 30 * time.Second // there is nothing to exchange
 	agentTrial   = time.Second
@@ -52,6 +51,7 @@ type agentExchange struct {
 	*session
 	program Program
 	servers func(context.Context) []member.Status // as status has them
+	gate    *gate
 
 	running string // sha256 of the program that runs
 	heard   lastHeard
@@ -108,29 +108,46 @@ func (x *agentExchange) look(ctx context.Context) (time.Duration, error) {
 	own := member.AgentStatus{SHA256: x.running, Pinned: pinned}
 	if last.Returned != "" && last.To == pinned {
 		own.State, own.Detail = member.AgentReturned, last.Returned
-	}
-	self := agentPeer{Inst: x.self.Inst, Name: x.self.Node.Name, Role: x.board.read().Role, Ready: x.board.read().Phase == member.Ready, Agent: own}
-	others := x.heard.others(x.servers(ctx), x.self.Inst, x.now(), func(s member.Status) member.AgentStatus { return s.Agent })
-	if x.awaitsAgent.Load() { // nothing runs here yet, so it needs no turn
-		self.Ready, others = true, slices.DeleteFunc(others, func(p agentPeer) bool { return p.Agent.State != member.AgentReturned || p.Agent.Pinned != pinned })
-	}
-	step, why, ahead := agentTurn(self, pinned, others)
-	if step != agentFirst {
 		x.claimed = time.Time{}
-	}
-	switch step {
-	case agentHold:
-		if own.State == "" {
-			own.State, own.Detail = member.AgentHeld, why
-		}
 		x.tell(own)
 		return agentSettled, nil
-	case agentWait:
-		own.State, own.Detail = member.AgentWaits, "waits for "+why
-		x.tell(own)
-		return min(max(agentLook, time.Duration(ahead)*agentAhead), agentSeldom), nil
 	}
-	return x.takeTurn(ctx, own)
+	v, unsafe := x.verdict(ctx, pinned)
+	switch {
+	case v.Granted:
+		return x.takeTurn(ctx, own)
+	case !x.claimed.IsZero() && !v.Yield:
+		own.State, own.Detail = member.AgentNext, v.Why
+		x.tell(own)
+		return upkeepBusy, nil
+	case v.Halted:
+		own.State, own.Detail = member.AgentHeld, v.Why
+	default:
+		own.State, own.Detail, own.Deferred = member.AgentWaits, v.Why, unsafe && !x.isControlPlane()
+	}
+	x.claimed = time.Time{}
+	x.tell(own)
+	return askAgain(v, false), nil
+}
+
+// agentSpace is room for the new program, and for a copy of the running one.
+const agentSpace = 128 << 20
+
+// verdict says whether this server may go ahead. unsafe says that its own safety check forbids it.
+func (x *agentExchange) verdict(ctx context.Context, pinned string) (v agent.TurnReply, unsafe bool) {
+	if x.awaitsAgent.Load() { // nothing runs here yet, so it needs no turn
+		others := x.heard.others(x.servers(ctx), x.self.Inst, x.now(), func(s member.Status) member.AgentStatus { return s.Agent })
+		others = slices.DeleteFunc(others, func(p agentPeer) bool { return p.Agent.State != member.AgentReturned || p.Agent.Pinned != pinned })
+		return agentReply(agentTurn(agentPeer{Ready: true}, pinned, others)), false
+	}
+	if x.board.read().Phase != member.Ready {
+		return agent.TurnReply{Why: "waits for this server, which is not ready", Yield: true}, false
+	}
+	r := agent.TurnRequest{Task: member.TaskAgent, Target: pinned, Claimed: !x.claimed.IsZero()}
+	if r.Claimed {
+		r.ClaimedFor = x.now().Sub(x.claimed)
+	}
+	return x.gate.admit(ctx, r, func(context.Context) (string, int64) { return layout.State, agentSpace })
 }
 
 // tell says in status how it stands.
@@ -165,6 +182,8 @@ func (x *agentExchange) goOn(ctx context.Context, last Exchange) (time.Duration,
 // others are looked at again before it begins.
 func (x *agentExchange) takeTurn(ctx context.Context, own member.AgentStatus) (time.Duration, error) {
 	if x.claimed.IsZero() {
+		own.State = member.AgentNext
+		x.tell(own)
 		x.claimed = x.now()
 	}
 	if x.fetched != own.Pinned {

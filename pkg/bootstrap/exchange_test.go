@@ -144,7 +144,7 @@ func (w *world) pin(change func(*shelf)) {
 
 func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := withAgents(t, 2, 2)
+		w := withAgents(t, 3, 2)
 		defer w.shutdown()
 		w.pin(func(p *shelf) { p.pinned, p.fetchFail = "new", 2 })
 		pass(15 * time.Second)
@@ -153,7 +153,7 @@ func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 		}
 		pass(5 * time.Minute)
 		w.pin(func(p *shelf) {
-			if diff := cmp.Diff([]string{"w1", "w2", "cp1", "cp2"}, p.order); diff != "" || p.together {
+			if diff := cmp.Diff([]string{"w1", "w2", "cp1", "cp2", "cp3"}, p.order); diff != "" || p.together {
 				t.Errorf("order (-want +got)\n%s\ntwo at once: %t", diff, p.together)
 			}
 		})

@@ -212,7 +212,7 @@ func (s *testServer) NodeState(_ context.Context, name string) (plan.NodeState, 
 	if s.nodeDeleted {
 		return plan.NodeState{Missing: true}, nil
 	}
-	return plan.NodeState{Ready: !s.notReady, EtcdFull: s.etcdFull, Cordoned: slices.Contains(s.world.graves.departed, "cordon "+name)}, nil
+	return plan.NodeState{Ready: !s.notReady, EtcdFull: s.etcdFull, Cordoned: s.upkept.cordoned || slices.Contains(s.world.graves.departed, "cordon "+name)}, nil
 }
 
 func (s *testServer) JoinToken(_ context.Context, node string) (string, error) {

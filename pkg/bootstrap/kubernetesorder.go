@@ -13,6 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -139,8 +140,11 @@ func (s upgradeOutlook) order(ctx context.Context, was, is cluster.Cluster, runn
 	if len(workers) > 0 {
 		text += fmt.Sprintf("; then %s, which are drained first", enumerate(workers))
 	}
+	if n := is.Spec.Upkeep.WorkersAtOnce(len(workers)); n > 1 {
+		text += fmt.Sprintf(", up to %d at once", n)
+	}
 	next = append(next, text+". Nothing begins before every server has fetched it, and etcd is saved.")
-	if why := mayBegin(is.Spec.Upkeep, s.now()); why != "" {
+	if why := turns.Closed(is.Spec.Upkeep, s.now()); why != "" {
 		next = append(next, "It does not begin now: "+why+".")
 	}
 	return o, "", slices.Concat(next, s.edits(ctx, rows), s.deprecated(ctx, rows, version))

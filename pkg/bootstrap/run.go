@@ -152,6 +152,9 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 		work.Go(func() error { return a.spec.follow(ctx, d, role) })
 		work.Go(func() error { return a.certificates.keep(ctx, d, role) })
 		work.Go(func() error { return a.upkeeper.keep(ctx) })
+		if controlPlane {
+			work.Go(func() error { return a.server.turns.tidy(ctx) })
+		}
 		work.Go(func() error { return a.server.snapshotKeeper.keep(ctx) })
 		work.Go(func() error { return a.nodeWatch.mark(ctx, role) })
 		err = a.nodeWatch.stay(ctx)

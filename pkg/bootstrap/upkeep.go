@@ -5,11 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -43,9 +44,7 @@ type upkeeper struct {
 	server     *upkeepServer
 	planeTurn  *planeTurn
 	ips        *elasticIPs
-	members    func(context.Context) ([]member.Status, error)
-	heard      lastHeard
-	touched    map[string]bool // by instance: it had the turn, or had rolled back, when it last said
+	*gate
 }
 
 // keep looks for tasks until ctx ends.
@@ -67,6 +66,9 @@ func (k *upkeeper) look(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return upkeepIdle, err
 	}
+	if turn.Task == "" {
+		k.liftStaleCordon(ctx)
+	}
 	for _, t := range k.tasks {
 		if turn.Task != "" && turn.Task != t.kind() {
 			continue
@@ -85,8 +87,18 @@ func (k *upkeeper) look(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	k.status.set(ctx, "", "")
-	clear(k.heard)
 	return upkeepIdle, nil
+}
+
+// liftStaleCordon uncordons this node if muster cordoned it and it has no turn, which happens when
+// a restore brings back a node that was being drained. A cordon by a person stays.
+func (k *upkeeper) liftStaleCordon(ctx context.Context) {
+	if !k.board.read().Cordoned {
+		return
+	}
+	if _, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+		k.log.Debug("removing a stale cordon", "error", err)
+	}
 }
 
 // approach claims the turn when it is free, and begins if it still is at a later look.
@@ -96,15 +108,14 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 		state = member.UpkeepNext
 	}
 	k.status.set(ctx, turn.Task, state)
-	v, alone := k.verdict(ctx)
-	switch {
-	case v.yield && claimed:
-		return upkeepBusy, k.giveBack(ctx)
-	case v.why != "":
-		// Each look asks all servers, so who is far from its turn looks seldom.
-		return min(agentLook+time.Duration(v.ahead)*agentAhead, agentSeldom), errors.New(v.why)
+	switch v := k.verdict(ctx, t, claimed); {
+	case v.Yield && claimed:
+		return upkeepBusy, cmp.Or(k.giveBack(ctx), errors.New(v.Why))
+	case !v.Granted:
+		return askAgain(v, claimed), errors.New(v.Why)
 	case !claimed:
-		if err := t.prepare(ctx, turn.Goal); err != nil {
+		err := t.prepare(ctx, turn.Goal)
+		if k.status.standBack(err != nil); err != nil {
 			return upkeepIdle, err
 		}
 		if err := k.turns.Save(turn); err != nil {
@@ -112,7 +123,7 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 		}
 		return 0, nil
 	}
-	if !alone && k.drains(turn.Task) {
+	if k.drains(turn.Task) {
 		reply, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepDrain})
 		if err == nil && len(reply.Pods) > 0 {
 			err = errors.New(enumerate(reply.Pods))
@@ -129,32 +140,42 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 
 const upkeepErrand = "upkeep"
 
-// verdict asks all members. alone says that there are no others.
-func (k *upkeeper) verdict(ctx context.Context) (v turnVerdict, alone bool) {
-	if why := mayBegin(k.cluster.Spec.Upkeep, k.now()); why != "" {
-		clear(k.heard)
-		return turnVerdict{why: why, yield: true}, false
+// verdict says whether this server may go ahead with a task.
+func (k *upkeeper) verdict(ctx context.Context, t task, claimed bool) agent.TurnReply {
+	own := k.board.read()
+	if own.Phase != member.Ready {
+		return agent.TurnReply{Why: own.Name + " is not ready", Yield: k.now().Sub(own.Since) >= turns.YieldAfter}
 	}
-	all, err := k.members(ctx)
-	if err != nil {
-		return turnVerdict{why: err.Error()}, false
+	if own.Agent.State != "" && !own.Agent.Deferred && agentProblem(own.Agent) == "" {
+		return agent.TurnReply{Why: "its agent is upgraded first", Yield: true}
 	}
-	others := slices.DeleteFunc(all, func(s member.Status) bool { return s.Inst == k.self.Inst })
-	for _, s := range others {
-		k.heard.note(s, k.now())
-		if u := s.Upkeep; u.Kubelet != "" {
-			k.touched[s.Inst] = u.State == member.UpkeepNext || u.State == member.UpkeepRunning || u.State == member.UpkeepRolledBack
-		}
+	r := agent.TurnRequest{Task: t.kind(), Target: own.Upkeep.Ordered, Claimed: claimed}
+	if claimed {
+		r.ClaimedFor = k.now().Sub(own.Upkeep.Since)
 	}
-	silent := func(inst string) silence { return silence{k.now().Sub(k.heard[inst]), k.touched[inst]} }
-	return upkeepTurn(k.board.read(), others, silent), len(others) == 0
+	v, unsafe := k.admit(ctx, r, spaceOf(t))
+	if unsafe {
+		k.status.standBack(true)
+	}
+	return v
+}
+
+// spaceOf returns what a task writes. Every task needs the kubelet's disk to be below its eviction
+// thresholds.
+func spaceOf(t task) spaceFunc {
+	if s, ok := t.(interface {
+		space(context.Context) (string, int64)
+	}); ok {
+		return s.space
+	}
+	return func(context.Context) (string, int64) { return layout.KubeletData, 0 }
 }
 
 // drains says whether pods leave first. On a control plane without ordinary pods an upgrade
-// would only move DNS.
+// would only move DNS, and the pods of the only server have nowhere to go.
 func (k *upkeeper) drains(t member.Task) bool {
 	carriesPods := !k.isControlPlane() || k.cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
-	return t == member.TaskReboot || t == member.TaskUpgrade && carriesPods
+	return !k.server.turns.alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
 }
 
 func (k *upkeeper) begin(ctx context.Context, t task, turn Turn) (err error) {
@@ -167,6 +188,10 @@ func (k *upkeeper) begin(ctx context.Context, t task, turn Turn) (err error) {
 	}
 	if err := k.healthy(ctx); err != nil {
 		return err
+	}
+	// Preparing may have taken half an hour.
+	if v := k.verdict(ctx, t, true); !v.Granted {
+		return errors.New(v.Why)
 	}
 	turn.Begun = true
 	if err := k.turns.Save(turn); err != nil {
@@ -239,7 +264,7 @@ type upkeepStatus struct {
 
 // set changes all at once: who sees the order and no task takes this server to be upgraded.
 func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
-	next := member.UpkeepStatus{Task: t, State: state}
+	next := member.UpkeepStatus{Task: t, State: state, Coordinated: true}
 	next.Kubelet, next.APIServer, _ = u.upgrades.Versions(ctx) // the upgrade says why there are none
 	if order, ordered := plan.UpgradeOf(u.cluster); ordered {
 		next.Ordered = order.Version
@@ -248,11 +273,18 @@ func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
 	if t != "" {
 		next.Since = u.now()
 		if was.Task == t && was.State == state {
-			next.Since, next.Detail = was.Since, was.Detail
+			next.Since, next.Detail, next.Deferred = was.Since, was.Detail, was.Deferred
 		}
 	}
 	if next != was {
 		u.board.change(func(s *member.Status) { s.Upkeep = next })
+	}
+}
+
+// standBack lets later workers go first while this one cannot begin. Control planes keep their order.
+func (u *upkeepStatus) standBack(deferred bool) {
+	if deferred = deferred && !u.isControlPlane(); deferred != u.board.read().Upkeep.Deferred {
+		u.board.change(func(s *member.Status) { s.Upkeep.Deferred = deferred })
 	}
 }
 

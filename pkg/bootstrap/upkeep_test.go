@@ -184,7 +184,8 @@ func TestDrainOutlastsTheWindow(t *testing.T) {
 		w.order("v1.37.1")
 		w.says(6*time.Minute, "w1", "shop/held: the disruption budget web needs 2 healthy pods and has 2 currently; cordoned: true")
 		w.powerOff("w2")
-		w.says(30*time.Second, "w1", "skipped after 10m0s; cordoned: false")
+		w.says(30*time.Second, "w1", "skipped after 10m0s; cordoned: true") // it may only be slow
+		w.says(45*time.Second, "w1", "skipped after 10m0s; cordoned: false")
 		w.boot("w2")
 		w.says(time.Minute, "w1", "cordoned: true")
 		w.says(3*time.Minute, "w1", "the window opens at 2000-01-02 00:00 UTC; cordoned: false")
@@ -260,21 +261,6 @@ func TestTasksTakeTurns(t *testing.T) {
 		w.does("ca cp1, ca cp2, ca cp3")
 		w.does("reboot w1")
 	})
-}
-
-func TestTwoClaims(t *testing.T) {
-	claims := func(name string, task member.Task) member.Status {
-		return member.Status{Member: member.Member{Name: name, Phase: member.Ready}, Time: time.Unix(1, 0), Upkeep: member.UpkeepStatus{Kubelet: "v1", Task: task, State: member.UpkeepNext}}
-	}
-	a, b := claims("a", member.TaskReboot), claims("b", member.TaskRenewCA)
-	first, second := upkeepTurn(a, []member.Status{b}, nil), upkeepTurn(b, []member.Status{a}, nil)
-	if first.why == "" || second.why == "" || first.yield || !second.yield {
-		t.Errorf("neither may begin, and the second yields: %+v, %+v", first, second)
-	}
-	b.Upkeep = member.UpkeepStatus{}
-	if v := upkeepTurn(a, []member.Status{b}, nil); !strings.Contains(v.why, "earlier release") {
-		t.Errorf("beside an agent of the first release: %+v", v)
-	}
 }
 
 func TestSnapshots(t *testing.T) {

@@ -20,6 +20,13 @@ type Upkeep struct {
 	Etcd      EtcdData
 	Snapshots Snapshots
 	Restorer  Restorer
+	Disk      DiskSpace // nil is never full
+}
+
+// DiskSpace knows the file systems of this server.
+type DiskSpace interface {
+	// CheckSpace returns an error if writing bytes below path would make the kubelet evict pods.
+	CheckSpace(path string, bytes int64) error
 }
 
 // Turn is this server's turn for a task; empty when it has none.

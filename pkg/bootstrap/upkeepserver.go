@@ -17,6 +17,7 @@ type upkeepServer struct {
 	directory  *ownDirectory
 	kubernetes Kubernetes
 	upgrades   Upgrades
+	turns      *coordinator
 }
 
 // Upkeep does one step, to the caller's own node and no other.
@@ -26,6 +27,10 @@ func (s *upkeepServer) Upkeep(ctx context.Context, from agent.Caller, r agent.Up
 	}
 	if r.Step == agent.UpkeepCA { // public, and asked for often
 		reply.CA, err = s.kubernetes.CA()
+		return reply, err
+	}
+	if r.Step == agent.UpkeepTurn { // frequent too, and the coordinator knows the members
+		reply.Turn, err = s.turns.answer(ctx, from.Inst, r.Turn)
 		return reply, err
 	}
 	row, err := s.directory.row(ctx, from)

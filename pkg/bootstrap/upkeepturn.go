@@ -2,104 +2,89 @@ package bootstrap
 
 import (
 	"cmp"
-	"fmt"
-	"slices"
+	"context"
+	"errors"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// turnVerdict says whether a server may do its task now.
-type turnVerdict struct {
-	why   string // it may not, a sentence; "" when it may
-	yield bool   // a turn that it has claimed must be given back
-	ahead int    // servers that come first
+// gate is what every disruptive step has to pass: upgrades of Kubernetes and of the agent, reboots,
+// CA renewals and defragmentation.
+type gate struct {
+	run     *session
+	planes  *upkeepServer
+	members func(context.Context) ([]member.Status, error)
+	etcd    Etcd
+	disk    DiskSpace
+	// fallback decides here while the control planes run 6396cf5 or earlier, which coordinate no turns.
+	fallback *coordinator
 }
 
-// silence is that of a server that does not answer.
-type silence struct {
-	lasts   time.Duration
-	touched bool // it began in the server's own turn, or after a rollback
+func newGate(s *session, planes *upkeepServer, members func(context.Context) ([]member.Status, error), etcd Etcd, disk DiskSpace) *gate {
+	g := &gate{run: s, planes: planes, members: members, etcd: etcd, disk: disk}
+	g.fallback = newCoordinator(s, func(ctx context.Context) ([]member.Status, error) { return g.members(ctx) }, nil)
+	return g
 }
 
-// upkeepTurn decides whether it is a server's turn, from what all other members say. There
-// is no lock that a dead server could keep. A server claims the turn in its status, and asks
-// the others again before it begins: of two that claim at once at least one sees the other, and
-// the later in upkeepOrder yields.
-func upkeepTurn(self member.Status, others []member.Status, silent func(inst string) silence) turnVerdict {
-	var v turnVerdict
-	var busy, unfit, earlier string
-	own := self.Upkeep
-	upgrade := own.Task == member.TaskUpgrade
-	for _, p := range slices.SortedFunc(slices.Values(others), upkeepOrder) {
-		u, before := p.Upkeep, upkeepOrder(p, self) < 0
-		if p.Time.IsZero() {
-			unfit = cmp.Or(unfit, absent(p, upgrade, silent(p.Inst)))
-			continue
-		}
-		switch {
-		case u.State == member.UpkeepRolledBack:
-			return turnVerdict{why: p.Name + " rolled an upgrade back, so nothing begins; see what it says", yield: true}
-		case u.State == member.UpkeepNext || u.State == member.UpkeepRunning:
-			busy = cmp.Or(busy, fmt.Sprintf("%s has the turn, for its %s", p.Name, u.Task))
-			v.yield = v.yield || before
-		case before && u.Task == own.Task:
-			earlier, v.yield = cmp.Or(earlier, p.Name+" comes first"), true
-			v.ahead++
-		}
-		unfit = cmp.Or(unfit, unfitForUpkeep(p))
-		if upgrade && (u.Ordered != own.Ordered || u.State == member.UpkeepFetching) {
-			unfit = cmp.Or(unfit, fmt.Sprintf("%s has not fetched %s yet", p.Name, own.Ordered))
+// spaceFunc returns where a step writes, and how much.
+type spaceFunc func(context.Context) (path string, bytes int64)
+
+// admit says whether this server may go ahead. unsafe says that the obstacle is on this server.
+func (g *gate) admit(ctx context.Context, r agent.TurnRequest, space spaceFunc) (v agent.TurnReply, unsafe bool) {
+	spec := g.run.cluster.Spec
+	if why := turns.Closed(spec.Upkeep, g.run.now()); why != "" {
+		return agent.TurnReply{Why: why, Yield: true}, false
+	}
+	facts := turns.Safety{Spec: spec, Self: g.run.self.Node.Private}
+	if g.disk != nil {
+		facts.Disk = g.disk.CheckSpace(space(ctx))
+	}
+	if facts.Disk == nil {
+		if v = g.ask(ctx, r); !v.Granted {
+			return v, false
 		}
 	}
-	v.yield = v.yield || unfit != "" // its pods may need this node
-	v.why = cmp.Or(busy, unfit, unfitForUpkeep(self), earlier)
+	if g.run.isControlPlane() {
+		var err error
+		if facts.Etcd, err = g.etcd.EtcdMembers(ctx); err != nil {
+			return agent.TurnReply{Why: "checking the quorum of etcd: " + err.Error()}, false
+		}
+	}
+	facts.Now = g.run.now()
+	if why := facts.Why(); why != "" {
+		return agent.TurnReply{Why: why, Yield: true}, true
+	}
+	return v, false
+}
+
+// ask asks a control plane for the turn.
+func (g *gate) ask(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
+	reply, err := g.planes.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepTurn, Turn: r})
+	v := reply.Turn
+	if errors.Is(err, agent.ErrRefused) || errors.Is(err, agent.ErrNoSuchCall) {
+		v, err = g.fallback.answer(ctx, g.run.self.Inst, r)
+	}
+	if err != nil {
+		return agent.TurnReply{Why: "asking a control plane for the turn: " + err.Error()}
+	}
+	if !v.Granted {
+		v.Why = cmp.Or(shortened(v.Why, 1000), "the control plane gave no reason")
+	}
 	return v
 }
 
-// absent says why a server that does not answer holds the others up. An upgrade passes over a
-// worker that it has not touched. A reboot never does: the kernel that it did not come back with awaits the others.
-func absent(p member.Status, upgrade bool, silent silence) string {
-	switch {
-	case silent.touched:
-		return fmt.Sprintf("%s had the turn, and has not answered for %s; if it does not come back, look at its console", p.Name, silent.lasts.Round(time.Second))
-	case !upgrade || p.Role == member.ControlPlane:
-		return fmt.Sprintf("%s does not answer; power it on, or remove it with bootstrap replace %s", p.Name, p.Name)
-	case silent.lasts < agentSilence:
-		return fmt.Sprintf("%s does not answer, and is skipped after %s", p.Name, agentSilence)
+// askAgain is how long a server waits after a refusal. One that is far from its turn asks seldom.
+func askAgain(v agent.TurnReply, claimed bool) time.Duration {
+	if claimed {
+		return upkeepBusy
 	}
-	return ""
+	return min(agentLook+time.Duration(v.Ahead)*2*time.Second, agentSeldom)
 }
 
-func unfitForUpkeep(p member.Status) string {
-	switch {
-	case p.Phase != member.Ready:
-		return p.Name + " is not ready"
-	case p.Agent.State != "" && agentProblem(p.Agent) == "":
-		return "the agent of " + p.Name + " is upgraded first"
-	case p.Upkeep.Kubelet == "":
-		return "the agent of " + p.Name + " takes no part in upkeep yet; if it is of an earlier release, pin a newer one"
-	}
-	return ""
-}
-
-// upkeepOrder puts control planes first: no kubelet may be newer than an API server.
+// upkeepOrder puts control planes first, then sorts by name.
 func upkeepOrder(a, b member.Status) int {
 	return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Name, b.Name))
-}
-
-// mayBegin says why nothing may begin at a time, "" when it may.
-func mayBegin(u cluster.Upkeep, now time.Time) string {
-	if u.Paused {
-		return "upkeep is paused: spec.upkeep.paused in the cluster file"
-	}
-	open, next, err := u.Opens(now)
-	switch {
-	case err != nil:
-		return "spec.upkeep.window: " + err.Error()
-	case !open:
-		return "the window opens at " + day(next)
-	}
-	return ""
 }

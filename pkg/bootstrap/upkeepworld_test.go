@@ -22,6 +22,7 @@ type upkept struct {
 	last             plan.UpgradeState
 	bad              string // a version that does not run here
 	noMirror, noRoom bool
+	diskPressure     bool
 	boots            int
 	needsReboot      bool
 	cordoned         bool
@@ -39,7 +40,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: fakeSnapshots{f}, Restorer: fakeRestore{f}}
+	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: fakeSnapshots{f}, Restorer: fakeRestore{f}, Disk: f}
 }
 
 func (f fakeUpkeep) get() upkept {
@@ -61,10 +62,10 @@ func (f fakeUpkeep) do(what string, change func(*upkept)) error {
 func (f fakeUpkeep) Load() (Turn, error) { return f.get().turn, nil }
 func (f fakeUpkeep) Save(t Turn) error {
 	return f.do("", func(u *upkept) {
-		for _, other := range f.s.world.servers {
-			if t.Begun && other.upkept.turn.Begun {
-				f.s.world.t.Errorf("%s begins while %s is at work", f.s.name, other.name)
-			}
+		if t.Begun {
+			f.s.world.begins(f.s, t.Task)
+		} else {
+			delete(f.s.world.turns.atWork, f.s.name)
 		}
 		u.turn = t
 	})
@@ -169,7 +170,12 @@ func (s *testServer) CordonForUpkeep(_ context.Context, node string, cordon bool
 }
 
 func (c fakeCalls) Upkeep(ctx context.Context, p agent.Peer, r agent.UpkeepRequest) (agent.UpkeepReply, error) {
-	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.UpkeepReply, error) { return s.Upkeep(ctx, from, r) })
+	return reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.UpkeepReply, error) {
+		if r.Step == agent.UpkeepTurn && c.w.turns.oldPlanes.Load() {
+			return agent.UpkeepReply{}, agent.ErrRefused
+		}
+		return s.Upkeep(ctx, from, r)
+	})
 }
 func (c fakeCalls) Snapshots(ctx context.Context, p agent.Peer, r agent.SnapshotsRequest) ([]member.Snapshot, error) {
 	return reach(ctx, c, p, func(s *Server, from agent.Caller) ([]member.Snapshot, error) { return s.Snapshots(ctx, from, r) })

@@ -49,6 +49,7 @@ type world struct {
 	learner       *testServer // of etcd, which takes one
 	did           []string    // by upkeep, in order
 	removed       string      // instance that was removed from the directory
+	turns         turnsWorld
 }
 
 // testServer is one server with its disk.
@@ -155,12 +156,12 @@ func newWorld(t *testing.T, controlPlanes, workers int) *world {
 }
 
 func (w *world) add(name string, i int) {
-	address := netip.AddrFrom4([4]byte{10, 0, 0, byte(2*i + 1)})
+	address := netip.AddrFrom4([4]byte{10, 0, byte(i / 128), byte(2*i + 1)})
 	s := &testServer{
 		world: w, heard: make(chan struct{}, 1), inst: fmt.Sprintf("%032x", 100+i), name: name, address: address,
 		journal: map[string]string{}, key: "key-of-" + name, ca: makeTestCA(),
 		device: device.Device{ID: "dev-" + name, Hostname: name, Addresses: []device.Address{
-			{Prefix: netip.PrefixFrom(address, 31), Gateway: netip.AddrFrom4([4]byte{10, 0, 0, byte(2 * i)})}}},
+			{Prefix: netip.PrefixFrom(address, 31), Gateway: address.Prev()}}},
 	}
 	hw := fmt.Sprintf("%032x", 500+i)
 	s.state, _, _ = election.Settle(nil, election.FromSpec(w.cluster.Spec), election.Hardware{HW: hw}, s.inst)
@@ -182,6 +183,9 @@ func (s *testServer) agent() *Agent { return s.currentRun.Load() }
 
 // gossip wakes whoever watches the roll call.
 func (w *world) gossip() {
+	if w.turns.quiet.Load() {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, s := range w.servers {
@@ -282,7 +286,7 @@ func (noSearch) Report() member.Discovery { return member.Discovery{} }
 func (s *testServer) Peers() []Peer {
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()
-	var out []Peer
+	out := make([]Peer, 0, len(s.world.servers))
 	for _, p := range s.world.servers {
 		if p.running && (p == s || p.Enrolled() || !s.keys.State().Shut()) {
 			f := p.flags

@@ -9,16 +9,20 @@ import (
 
 // Upkeep is what muster does for a running cluster by itself, and when.
 type Upkeep struct {
-	// Window is when upgrades of Kubernetes, reboots and the renewal of the CAs may begin; what
-	// has begun is finished. By default they begin at any time. Other certificates and
-	// snapshots do not wait for it.
+	// Window is when upgrades of Kubernetes and of the agent, reboots and the renewal of the CAs
+	// may begin; what has begun is finished. By default they begin at any time. Other
+	// certificates and snapshots do not wait for it.
 	Window []Window `yaml:"window,omitempty"`
 	// Paused closes the window: nothing new begins.
 	Paused bool `yaml:"paused,omitempty"`
 	// Reboots says what happens when the operating system needs a reboot: required has
-	// servers reboot, one at a time and drained; with never, the default, you do it.
-	Reboots   string    `yaml:"reboots,omitempty" allowed:"never required"`
-	Snapshots Snapshots `yaml:"snapshots,omitempty"`
+	// servers reboot, in turns and drained; with never, the default, you do it.
+	Reboots string `yaml:"reboots,omitempty" allowed:"never required"`
+	// MaxUnavailable is how many workers are upgraded or rebooted at once: a number, or a
+	// percentage of all workers, rounded down to at least one. Control planes always go one
+	// at a time. Default: 1.
+	MaxUnavailable string    `yaml:"maxUnavailable,omitempty" text:"any" example:"5%"`
+	Snapshots      Snapshots `yaml:"snapshots,omitempty"`
 }
 
 // Window is a time of day on some days of the week.
@@ -99,6 +103,7 @@ const timeOfDay = "15:04"
 
 func (v *validator) upkeep() {
 	v.snapshots()
+	v.maxUnavailable()
 	const at = "spec.upkeep.window"
 	for i, w := range v.Spec.Upkeep.Window {
 		p := index(at, i)

@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/diskspace"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 )
@@ -28,10 +29,11 @@ func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.H
 		Etcd:      kubeadm.EtcdData{Kubeadm: k},
 		Snapshots: saved,
 		Restorer:  newRestorer(k),
+		Disk:      system{},
 	}
 }
 
-// system implements bootstrap.System.
+// system implements bootstrap.System and bootstrap.DiskSpace.
 type system struct {
 	boot  string
 	units kubeadm.Units
@@ -40,6 +42,8 @@ type system struct {
 func (s system) Boot() string                     { return s.boot }
 func (s system) RebootReason() string             { return host.RebootReason("/", time.Now()) }
 func (s system) Reboot(ctx context.Context) error { return s.units.Start(ctx, layout.UnitReboot) }
+
+func (system) CheckSpace(path string, bytes int64) error { return diskspace.Check("/", path, bytes) }
 
 // FullDisk calls a file system full on which etcd could not begin another file of its log.
 func (system) FullDisk() string {

@@ -69,6 +69,8 @@ type AgentStatus struct {
 	Pinned string `json:"pinned,omitempty"` // what is to run, when that is another one
 	State  string `json:"state,omitempty"`
 	Detail string `json:"detail,omitempty"` // why it is not exchanged yet, a sentence
+	// Deferred says that it waits for a reason of its own, so later servers go first.
+	Deferred bool `json:"deferred,omitempty"`
 }
 
 // States of an exchange. Without one there is none to be made.

@@ -12,17 +12,22 @@ type UpkeepStatus struct {
 	State     string    `json:"state,omitempty"`
 	Since     time.Time `json:"since,omitzero"`   // of the state, by the server's clock
 	Detail    string    `json:"detail,omitempty"` // what it does or waits for, a sentence
+	// Deferred says that it waits for a reason of its own, so later servers go first.
+	Deferred bool `json:"deferred,omitempty"`
+	// Coordinated says that its agent asks a control plane for turns. Agents of 6396cf5 do not.
+	Coordinated bool `json:"coordinated,omitempty"`
 }
 
 // Task is a kind of upkeep.
 type Task string
 
-// Tasks. All but snapshots are done by one server at a time.
+// Tasks. All but snapshots are done in turns.
 const (
 	TaskUpgrade  Task = "upgrade"
 	TaskRenewCA  Task = "ca-renewal"
 	TaskReboot   Task = "reboot"
 	TaskSnapshot Task = "snapshot"
+	TaskAgent    Task = "agent-upgrade" // its state is in AgentStatus
 )
 
 // States of a task.

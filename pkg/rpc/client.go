@@ -141,6 +141,8 @@ func refusal(at netip.AddrPort, path string, code int, body []byte) error {
 		return ipc.OfKind(errors.New(f.Error), agent.ErrUnapproved)
 	case http.StatusForbidden:
 		return ipc.OfKind(err, agent.ErrRefused)
+	case http.StatusNotFound:
+		return ipc.OfKind(err, agent.ErrNoSuchCall)
 	}
 	return err
 }

@@ -193,7 +193,7 @@ func writeKubelet(ctx context.Context, name, ip string) error {
 	err := errors.Join(
 		os.MkdirAll(layout.KubeletData, 0o755),
 		os.WriteFile(filepath.Join(layout.KubeletData, "kubeadm-flags.env"), []byte(flags), 0o644),
-		os.WriteFile(filepath.Join(layout.KubeletData, "config.yaml"), []byte("kind: KubeletConfiguration\n"), 0o644))
+		os.WriteFile(filepath.Join(layout.KubeletData, "config.yaml"), []byte("kind: KubeletConfiguration\nevictionHard: {nodefs.available: 100Mi} # the disk is the host's\n"), 0o644))
 	if err != nil {
 		return err
 	}

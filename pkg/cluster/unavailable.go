@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"strconv"
+	"strings"
+)
+
+// WorkersAtOnce returns how many of a cluster's workers may be upgraded or rebooted together.
+func (u Upkeep) WorkersAtOnce(workers int) int {
+	n, percent, _ := u.maxUnavailable()
+	if percent {
+		n = workers * n / 100
+	}
+	return max(1, n)
+}
+
+func (u Upkeep) maxUnavailable() (n int, percent, valid bool) {
+	number, percent := strings.CutSuffix(u.MaxUnavailable, "%")
+	n, err := strconv.Atoi(strings.TrimSpace(number))
+	if err != nil || n < 1 || n > 1000 || percent && n > 100 {
+		return 1, false, false
+	}
+	return n, percent, true
+}
+
+func (v *validator) maxUnavailable() {
+	const at = "spec.upkeep.maxUnavailable"
+	u := v.Spec.Upkeep
+	switch n, percent, valid := u.maxUnavailable(); {
+	case u.MaxUnavailable == "":
+	case !valid:
+		v.errorf(at, "write 1 to 1000, or 1% to 100%; to stop upkeep, set spec.upkeep.paused", "%q is not a number or a percentage of workers", abbreviate(u.MaxUnavailable))
+	case percent && n > 50:
+		v.warnf(at, "50% or less leaves room for the evicted pods", "%d%% of the workers would be drained at once", n)
+	}
+}

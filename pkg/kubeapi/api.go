@@ -72,6 +72,8 @@ func (a Access) client(idle time.Duration) *API {
 type StatusError struct {
 	Code    int // HTTP status
 	Message string
+
+	retryAfter time.Duration // when to repeat a request that was throttled; 0: do not
 }
 
 // Error says what the API server answered.
@@ -88,17 +90,26 @@ func HasCode(err error, code int) bool {
 // Readyz is nil when the API server is ready for requests. Only 200 counts: a
 // starting server answers 403 and 500 for a while.
 func (a *API) Readyz(ctx context.Context) error {
-	return a.Call(ctx, http.MethodGet, At("/readyz"), nil, nil)
+	return a.call(ctx, http.MethodGet, At("/readyz"), nil, nil)
 }
 
 // Livez is nil when the API server is alive.
 func (a *API) Livez(ctx context.Context) error {
-	return a.Call(ctx, http.MethodGet, At("/livez"), nil, nil)
+	return a.call(ctx, http.MethodGet, At("/livez"), nil, nil)
 }
 
-// Call sends one request and decodes a 2xx answer into out, unless that is nil. The body
+// Call sends a request and decodes a 2xx answer into out, unless that is nil. The body
 // is JSON or nil; that of a PATCH is merged (RFC 7386).
+//
+// A throttled request is repeated after its Retry-After, as long as that is before the
+// context's deadline, or within CallTimeout if there is none. An eviction that a disruption
+// budget refuses is not throttled: its 429 returns at once, and names the budget.
 func (a *API) Call(ctx context.Context, method string, p Path, body []byte, out any) error {
+	return retryThrottled(ctx, func() error { return a.call(ctx, method, p, body, out) })
+}
+
+// call sends one request. Health checks use it directly, because their callers act on the first answer.
+func (a *API) call(ctx context.Context, method string, p Path, body []byte, out any) error {
 	res, err := a.send(ctx, a.http, method, p, body)
 	if err != nil {
 		return err
@@ -110,7 +121,7 @@ func (a *API) Call(ctx context.Context, method string, p Path, body []byte, out 
 		return fmt.Errorf("reading the API server's answer to %s %s: %w", method, at, err)
 	}
 	if res.StatusCode < 200 || res.StatusCode > 299 {
-		return &StatusError{Code: res.StatusCode, Message: Sentence(data)}
+		return statusError(res, data)
 	}
 	if out == nil {
 		return nil
@@ -147,13 +158,11 @@ func (a *API) send(ctx context.Context, client *http.Client, method string, p Pa
 	return res, nil
 }
 
-// Sentence is the message of a Status object, or the beginning of the text.
+// Sentence is the message of a Status object, followed by what it says about disruption
+// budgets, or the beginning of any other text.
 func Sentence(data []byte) string {
-	var status struct {
-		Message string `json:"message"`
-	}
-	if json.Unmarshal(data, &status) == nil && status.Message != "" {
-		return status.Message
+	if s := parseStatus(data); s.Message != "" {
+		return strings.Join(append([]string{s.Message}, s.budgets()...), " ")
 	}
 	const enough = 300
 	data = bytes.TrimSpace(data)

@@ -50,6 +50,10 @@ var (
 // that is there first, without one. It returns nil when the API server ends the watch,
 // after some minutes, and with 410 when the version is too old.
 func (a *API) Watch(ctx context.Context, p Path, version string, each func(Event) error) error {
+	return retryThrottled(ctx, func() error { return a.watch(ctx, p, version, each) })
+}
+
+func (a *API) watch(ctx context.Context, p Path, version string, each func(Event) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	slow := time.AfterFunc(CallTimeout, func() { cancel(errSlow) })
@@ -72,7 +76,7 @@ func (a *API) Watch(ctx context.Context, p Path, version string, each func(Event
 		if err != nil {
 			return because(ctx, err)
 		}
-		return &StatusError{Code: res.StatusCode, Message: Sentence(data)}
+		return statusError(res, data)
 	}
 	slow.Stop()
 	return because(ctx, events(res.Body, cancel, each))

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -49,7 +50,7 @@ func TestDrain(t *testing.T) {
 	want := []plan.Pod{
 		{Namespace: "default", Name: "web", Owner: "ReplicaSet"},
 		{Namespace: "kube-system", Name: "etcd-cp2", Owner: "Node", Static: true},
-		{Namespace: "default", Name: "done", Ended: true, Terminating: true},
+		{Namespace: "default", Name: "done", Ended: true, Terminating: true, Deleted: time.Date(2026, 11, 26, 15, 0, 0, 0, time.UTC)},
 	}
 	if diff := cmp.Diff(want, pods); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
@@ -60,7 +61,7 @@ func TestDrain(t *testing.T) {
 			t.Errorf("evicting %s: %v, expected %q", name, err, says)
 		}
 	}
-	sent := []string{`application/merge-patch+json {"spec":{"unschedulable":true}}`, "spec.nodeName=cp2"}
+	sent := []string{`application/merge-patch+json {"metadata":{"annotations":{"muster.dev/cordoned":null}},"spec":{"unschedulable":true}}`, "spec.nodeName=cp2"}
 	if diff := cmp.Diff(sent, asked[:2]); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}

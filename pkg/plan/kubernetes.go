@@ -1,8 +1,10 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
+	"time"
 )
 
 // EtcdMember is a member of the cluster's etcd, as another member sees it.
@@ -23,7 +25,22 @@ type Pod struct {
 	Static          bool   // the kubelet's own, from a manifest on the node
 	Ended           bool   // succeeded or failed
 	Terminating     bool
+	UID             string
+	Created         time.Time
+	Deleted         time.Time // when its deletion was requested
+	Finalizers      string    // comma-separated, so that Pod stays comparable
+	EmptyDirs       string    // names of its emptyDir volumes, comma-separated
+	ToleratesCordon bool      // its replacement may be scheduled on the cordoned node
+	SafeToEvict     bool      // by its annotation: losing it and its data is acceptable
+	ProtectedBy     string    // the annotation or setting that forbids its eviction
 }
+
+// AnnotationSafeToEvict on a pod overrides spec.upkeep.drain: "true" allows its eviction, and
+// any other value forbids it.
+const AnnotationSafeToEvict = "muster.dev/safe-to-evict"
+
+// ErrThrottled is the error of an eviction that an overloaded API server did not look at.
+var ErrThrottled = errors.New("the API server is throttling requests")
 
 func (p Pod) String() string { return p.Namespace + "/" + p.Name }
 

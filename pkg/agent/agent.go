@@ -116,12 +116,16 @@ const (
 // LeaveRequest asks for one step of the caller's own leave.
 type LeaveRequest struct {
 	Step LeaveStep `json:"step"`
+
+	Drain *DrainRequest `json:"drain,omitempty"` // evict
 }
 
 // LeaveReply says what came of a step.
 type LeaveReply struct {
 	Told []string `json:"told,omitempty"` // weigh: sentences
 	Pods []string `json:"pods,omitempty"` // drain: who is still there, and why
+
+	Drain DrainReply `json:"drain,omitzero"` // evict
 }
 
 // Standing is what a control plane knows of an instance that asks.

@@ -50,11 +50,12 @@ const (
 
 // UpkeepRequest asks for one step; the other fields are for a report.
 type UpkeepRequest struct {
-	Step   UpkeepStep  `json:"step"`
-	Task   member.Task `json:"task,omitempty"`
-	Text   string      `json:"text,omitempty"`
-	Failed bool        `json:"failed,omitempty"`
-	Turn   TurnRequest `json:"turn,omitzero"`
+	Step   UpkeepStep    `json:"step"`
+	Task   member.Task   `json:"task,omitempty"`
+	Text   string        `json:"text,omitempty"`
+	Failed bool          `json:"failed,omitempty"`
+	Turn   TurnRequest   `json:"turn,omitzero"`
+	Drain  *DrainRequest `json:"drain,omitempty"` // evict
 }
 
 // TurnRequest asks whether the caller may do a task now.
@@ -78,10 +79,11 @@ type TurnReply struct {
 
 // UpkeepReply says what came of a step.
 type UpkeepReply struct {
-	Pods  []string  `json:"pods,omitempty"` // drain: who is still there, and why
-	CA    []byte    `json:"ca,omitempty"`   // PEM
-	Edits []string  `json:"edits,omitempty"`
-	Turn  TurnReply `json:"turn,omitzero"`
+	Pods  []string   `json:"pods,omitempty"` // drain: who is still there, and why
+	CA    []byte     `json:"ca,omitempty"`   // PEM
+	Edits []string   `json:"edits,omitempty"`
+	Turn  TurnReply  `json:"turn,omitzero"`
+	Drain DrainReply `json:"drain,omitzero"` // evict
 }
 
 // SnapshotsRequest asks for the list of snapshots.

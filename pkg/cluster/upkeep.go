@@ -22,6 +22,7 @@ type Upkeep struct {
 	// percentage of all workers, rounded down to at least one. Control planes always go one
 	// at a time. Default: 1.
 	MaxUnavailable string    `yaml:"maxUnavailable,omitempty" text:"any" example:"5%"`
+	Drain          Drain     `yaml:"drain,omitempty"`
 	Snapshots      Snapshots `yaml:"snapshots,omitempty"`
 }
 
@@ -104,6 +105,7 @@ const timeOfDay = "15:04"
 func (v *validator) upkeep() {
 	v.snapshots()
 	v.maxUnavailable()
+	v.drain(v.Spec.Upkeep.Drain)
 	const at = "spec.upkeep.window"
 	for i, w := range v.Spec.Upkeep.Window {
 		p := index(at, i)

@@ -28,6 +28,8 @@ type Status struct {
 	// Spared is how far this server is on its way out, where the spec asks for fewer
 	// control planes than there are; a sentence.
 	Spared string `json:"spared,omitempty"`
+	// Drain is set while a drain of this server's node is blocked, or waits to be retried.
+	Drain DrainStatus `json:"drain,omitzero"`
 	// Addons are those of this server's cluster file; on control planes only.
 	Addons []AddonStatus `json:"addons,omitempty"`
 	// Agent is the program that tells this.

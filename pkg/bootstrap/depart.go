@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -145,7 +145,7 @@ func (rm *removals) Leave(ctx context.Context, from agent.Caller, r agent.LeaveR
 	rm.log.Info("a member leaves", "name", name, "inst", from.Inst, "step", r.Step)
 	switch r.Step {
 	case agent.LeaveWeigh:
-		pods, err := rm.kubernetes.Pods(ctx, name)
+		pods, err := rm.protecting(rm.kubernetes).Pods(ctx, name)
 		if err != nil {
 			return reply, err
 		}
@@ -153,7 +153,12 @@ func (rm *removals) Leave(ctx context.Context, from agent.Caller, r agent.LeaveR
 		return reply, nil
 	case agent.LeaveDrain:
 		if err = rm.kubernetes.Cordon(ctx, name); err == nil {
-			reply.Pods, err = evict(ctx, rm.kubernetes, name)
+			reply.Pods, err = evict(ctx, rm.protecting(rm.kubernetes), name)
+		}
+		return reply, err
+	case agent.LeaveEvict:
+		if err = rm.kubernetes.Cordon(ctx, name); err == nil {
+			reply.Drain, err = evictListed(ctx, rm.protecting(rm.kubernetes), name, r.Drain)
 		}
 		return reply, err
 	case agent.LeaveEtcd:
@@ -173,27 +178,20 @@ func (rm *removals) Leave(ctx context.Context, from agent.Caller, r agent.LeaveR
 		defer cancel()
 		return reply, rm.removeNode(ctx, db, d)
 	}
-	return reply, fmt.Errorf("the step %q of a leave is unknown here: run the same bootstrap on all servers", r.Step)
+	return reply, fmt.Errorf("the step %q %s: run the same bootstrap on all servers", r.Step, unknownLeaveStep)
 }
 
-// evict tells the pods of a node to go, and names those that are still there. It returns at
-// once: who drains asks again.
+// unknownLeaveStep is in the error of every release for a step that it does not know. Callers
+// recognise that error by its text, because it has no status code of its own.
+const unknownLeaveStep = "of a leave is unknown here"
+
+// evict serves the drain step, which only callers of earlier releases ask for.
 func evict(ctx context.Context, k Nodes, node string) ([]string, error) {
 	pods, err := k.Pods(ctx, node)
 	if err != nil {
 		return nil, err
 	}
-	left := []string{}
-	for _, p := range podsToEvict(pods) {
-		text := p.String() + ": ends"
-		if !p.Terminating {
-			if err := k.Evict(ctx, p); err != nil {
-				text = p.String() + ": " + err.Error()
-			}
-		}
-		left = append(left, text)
-	}
-	return left, nil
+	return drain.RoundWithoutList(ctx, k, pods), nil
 }
 
 // leaveTold says what a leave does, in its order, and what it risks.
@@ -228,19 +226,19 @@ func (rm *removals) Standing(ctx context.Context, from agent.Caller) (agent.Stan
 	return out, err
 }
 
-// podsToEvict are the pods that a drain waits for: not those of the node itself, which
-// kubeadm reset ends, and not those that have ended.
-func podsToEvict(pods []plan.Pod) []plan.Pod {
-	return slices.DeleteFunc(slices.Clone(pods), func(p plan.Pod) bool { return p.Static || p.Ended || p.Owner == "DaemonSet" })
-}
-
 // drainText says what a drain does and what it risks.
 func drainText(node string, pods []plan.Pod) []string {
-	evict := podsToEvict(pods)
-	told := []string{fmt.Sprintf("Its node %s is cordoned and drained: %d pods move to other nodes.", node, len(evict))}
-	for _, p := range evict {
-		if p.Owner == "" {
+	pods = drain.Evictable(pods)
+	told := []string{fmt.Sprintf("Its node %s is cordoned and drained: %d pods move to other nodes.", node, len(pods))}
+	for _, p := range pods {
+		switch {
+		case drain.Protected(p):
+			told = append(told, fmt.Sprintf("The pod %s is protected by %s, and blocks the drain until it is gone.", p, p.ProtectedBy))
+		case drain.Loss(p) == "":
+		case p.Owner == "":
 			told = append(told, fmt.Sprintf("DANGER: no controller restarts the pod %s: it is permanently deleted.", p))
+		default:
+			told = append(told, fmt.Sprintf("DANGER: the pod %s loses its emptyDir data (%s).", p, p.EmptyDirs))
 		}
 	}
 	return told

@@ -267,6 +267,8 @@ func (s *testServer) Pods(_ context.Context, node string) ([]plan.Pod, error) {
 	return slices.Clone(s.world.graves.pods[node]), nil
 }
 
+// Evict refuses a pod named "held". A pod with finalizers stays, terminating. One that tolerates
+// the cordon is replaced on the same node, with a "+" added to its UID.
 func (s *testServer) Evict(_ context.Context, p plan.Pod) error {
 	w := s.world
 	w.mu.Lock()
@@ -275,7 +277,15 @@ func (s *testServer) Evict(_ context.Context, p plan.Pod) error {
 		return errors.New("the disruption budget web needs 2 healthy pods and has 2 currently")
 	}
 	for node, pods := range w.graves.pods {
-		w.graves.pods[node] = slices.DeleteFunc(pods, func(x plan.Pod) bool { return x == p })
+		switch i := slices.IndexFunc(pods, func(x plan.Pod) bool { return x.String() == p.String() && x.UID == p.UID }); {
+		case i < 0:
+		case p.Finalizers != "":
+			pods[i].Terminating, pods[i].Deleted = true, time.Now()
+		case p.ToleratesCordon:
+			pods[i].UID, pods[i].Created = p.UID+"+", time.Now()
+		default:
+			w.graves.pods[node] = slices.Delete(pods, i, i+1)
+		}
 	}
 	return nil
 }

@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -45,6 +49,10 @@ type leaving struct {
 	ordered      chan struct{} // closed when an operator ordered it
 	order        func()        // closes it
 	endDuty      func()
+
+	drainMu   sync.Mutex
+	progress  drain.Progress // of the drain that an operator's command is running
+	lastRound time.Time
 }
 
 // duty is the context of what runs for a member. It ends when this server has left.
@@ -84,11 +92,11 @@ func (l *leaving) Leaving(ctx context.Context, yes bool, order LeaveOrder) ([]st
 		return nil, l.onlyOne(ctx, err)
 	}
 	if !yes {
+		l.restartDrain() // every run of the command begins with a dry run
 		return weighed.Told, nil
 	}
 	if order == OrderDrain {
-		drained, err := l.askOthers(ctx, agent.LeaveDrain)
-		return drained.Pods, err
+		return l.drainRound(ctx)
 	}
 	l.log.Warn("an operator's act", "act", "leave")
 	if err := l.journal.Finish(StepLeaving); err != nil {
@@ -96,6 +104,39 @@ func (l *leaving) Leaving(ctx context.Context, yes bool, order LeaveOrder) ([]st
 	}
 	l.order()
 	return weighed.Told, nil
+}
+
+// drainAbandoned is the pause after which a round belongs to a new drain: the node may have
+// been uncordoned meanwhile.
+const drainAbandoned = time.Minute
+
+func (l *leaving) restartDrain() {
+	l.drainMu.Lock()
+	defer l.drainMu.Unlock()
+	l.progress = drain.Progress{}
+}
+
+// drainRound does one round of an operator's drain, and names the pods that are left. The
+// command has the timeout.
+func (l *leaving) drainRound(ctx context.Context) ([]string, error) {
+	l.drainMu.Lock()
+	defer l.drainMu.Unlock()
+	if l.progress.Done() || l.now().Sub(l.lastRound) > drainAbandoned {
+		l.progress = drain.Progress{}
+	}
+	caller := drainCaller{session: l.session,
+		evict: func(ctx context.Context, r *agent.DrainRequest) (agent.DrainReply, bool, error) {
+			reply, err := l.request(ctx, agent.LeaveRequest{Step: agent.LeaveEvict, Drain: r})
+			return reply.Drain, err != nil && strings.Contains(err.Error(), unknownLeaveStep), err
+		},
+		evictAll: func(ctx context.Context) ([]string, error) {
+			reply, err := l.askOthers(ctx, agent.LeaveDrain)
+			return reply.Pods, err
+		},
+	}
+	err := caller.advance(ctx, &l.progress, func() {})
+	l.lastRound = l.now()
+	return append([]string{}, l.progress.Left()...), err // [] in JSON when none is left, not null
 }
 
 // onlyOne says why nobody else takes this server out, where it is the last.
@@ -119,10 +160,14 @@ func (l *leaving) onlyOne(ctx context.Context, err error) error {
 // askOthers asks the other control planes for a step of this server's leave. What one
 // refuses the others would refuse.
 func (l *leaving) askOthers(ctx context.Context, step agent.LeaveStep) (agent.LeaveReply, error) {
+	return l.request(ctx, agent.LeaveRequest{Step: step})
+}
+
+func (l *leaving) request(ctx context.Context, r agent.LeaveRequest) (agent.LeaveReply, error) {
 	var reply agent.LeaveReply
 	var refused error
 	err := l.askControlPlane(ctx, l.fence.read(), func(ctx context.Context, p agent.Peer) (err error) {
-		if reply, err = l.fabric.Calls.Leave(ctx, p, agent.LeaveRequest{Step: step}); errors.Is(err, agent.ErrRefused) {
+		if reply, err = l.fabric.Calls.Leave(ctx, p, r); errors.Is(err, agent.ErrRefused) {
 			refused = err
 			return nil
 		}

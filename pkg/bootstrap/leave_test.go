@@ -50,7 +50,7 @@ func TestLeave(t *testing.T) {
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("the plan did %q", got)
 		}
-		for round, want := range [][]string{{"default/web: ends", "default/bare: ends"}, {}} {
+		for round, want := range [][]string{{"default/web: terminating", "default/bare: terminating"}, {}} {
 			left, err := s.server.Leaving(t.Context(), true, OrderDrain)
 			if diff := cmp.Diff(want, left); err != nil || diff != "" {
 				t.Fatalf("round %d of the drain: %v (-want +got)\n%s", round, err, diff)
@@ -60,11 +60,11 @@ func TestLeave(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.awaitLeft(name)
-		want := []string{"cordon " + name, "cordon " + name, "kubeadm reset of " + name, "node " + name}
+		want := []string{"cordon " + name, "kubeadm reset of " + name, "node " + name}
 		if plane {
-			want = slices.Insert(want, 2, "etcd of "+name)
+			want = slices.Insert(want, 1, "etcd of "+name)
 		}
-		if diff := cmp.Diff(want, w.departedNow()); diff != "" {
+		if diff := cmp.Diff(want, slices.Compact(w.departedNow())); diff != "" {
 			t.Errorf("what left (-want +got):\n%s", diff)
 		}
 		if onLo, _ := s.Addresses(); len(onLo) > 0 || plane != s.directoryDown.Load() && plane {

@@ -2,11 +2,13 @@ package bootstrap
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -24,11 +26,12 @@ type scaleDown struct {
 	known     *specWatch
 	directory *ownDirectory
 	leaving   *leaving
+	drainer   *drainer
+	cordoned  bool // by the drainer
 }
 
 // watch looks whether it is this server's turn.
 func (x *scaleDown) watch(ctx context.Context) error {
-	cordoned := false // by this, in this run
 	for pause := sparedSettled; sleep(ctx, pause) == nil; {
 		st := x.board.read()
 		if st.Role != member.ControlPlane || st.Phase != member.Ready || x.journal.Done(StepLeaving) {
@@ -37,18 +40,34 @@ func (x *scaleDown) watch(ctx context.Context) error {
 		why, err := x.reason(ctx)
 		pause = sparedSettled
 		if err == nil && why != "" {
-			cordoned, pause = true, sparedDrains
-			why, err = x.leave(ctx, why)
-		}
-		if err == nil && why == "" && cordoned && !x.journal.Done(StepLeaving) {
-			cordoned = false
-			x.log.Warn("this server no longer has to leave; its node stays cordoned until you run kubectl uncordon")
+			if err = x.drainer.backoff(); err == nil {
+				pause = sparedDrains
+				why, err = x.leave(ctx, why)
+			} else {
+				err = errors.Join(err, x.uncordon(ctx))
+			}
+		} else if err == nil && x.directory.answers.Load() {
+			x.drainer.forget()
+			err = x.uncordon(ctx)
 		}
 		if err != nil {
 			why = strings.TrimPrefix(why+"; "+err.Error(), "; ")
 		}
 		x.tell(why)
 	}
+	return nil
+}
+
+// uncordon ends the current attempt to drain, if there is one.
+func (x *scaleDown) uncordon(ctx context.Context) error {
+	if !x.cordoned {
+		return nil
+	}
+	x.drainer.reset()
+	if _, err := x.drainer.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+		return fmt.Errorf("uncordoning its node: %w", err)
+	}
+	x.cordoned = false
 	return nil
 }
 
@@ -92,13 +111,12 @@ func (x *scaleDown) leave(ctx context.Context, why string) (string, error) {
 	if _, err := x.leaving.Leaving(ctx, false, OrderLeave); err != nil { // a node is not cordoned that cannot go
 		return why, err
 	}
-	left, err := x.leaving.Leaving(ctx, true, OrderDrain)
-	if err != nil {
-		return why, err
+	if !x.cordoned {
+		x.cordoned = true
+		x.tell(why) // upkeep leaves the cordon alone while this is in the status
 	}
-	if len(left) > 0 {
-		slices.Sort(left)
-		return why + "; waiting for its pods to be evicted: " + strings.Join(left, "; "), nil
+	if state, err := x.drainer.step(ctx, member.TaskScaleDown); state != drainDone {
+		return why, err // after a timeout, the next look uncordons the node
 	}
 	turn, err := x.directory.takeTurn(ctx, "leaving")
 	if err != nil {

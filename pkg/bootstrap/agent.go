@@ -185,9 +185,10 @@ func addUpkeep(a *Agent) {
 	server.snapshotKeeper = &snapshotKeeper{session: s, store: hands.Snapshots, etcd: hands.Etcd, server: server.upkeepServer, rows: server.knownRows}
 	server.caRenewal = &caRenewal{session: s, cas: hands.CAs, directory: server.ownDirectory, server: server.upkeepServer}
 	a.node.version = &joinVersion{session: s, programs: hands.Programs, upgrades: hands.Upgrades, members: server.statusServer.members}
+	a.scaleDown.drainer = &drainer{session: s, server: server.upkeepServer}
 	a.upkeeper = &upkeeper{
 		session: s, turns: hands.Turns, status: status, kubernetes: a.Kubernetes, server: server.upkeepServer,
-		planeTurn: turn, ips: a.elasticIPs, gate: gate,
+		planeTurn: turn, ips: a.elasticIPs, gate: gate, drainer: &drainer{session: s, server: server.upkeepServer},
 		tasks: []task{
 			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper, renewer: a.certificates},
 			server.caRenewal,

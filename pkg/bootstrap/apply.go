@@ -90,6 +90,7 @@ func (s *specServer) apply(ctx context.Context, yes bool, text string, expected 
 	if r.Is == r.Was {
 		return r, nil
 	}
+	r.Next = append(r.Next, drainOutlook(ctx, outlook.nodes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)
 	if err := s.revisions.Check(text); err != nil {
 		return r, fmt.Errorf("%w: this server could not run with it: %w", agent.ErrRefused, err)
 	}

@@ -107,11 +107,12 @@ type upgradeOutlook struct {
 	*session
 	servers func(context.Context) []member.Status // as status has them
 	apis    ClusterUpkeep
+	nodes   Nodes
 }
 
 // Apply compares a spec with the cluster's, and with yes makes it the next revision.
 func (s *Server) Apply(ctx context.Context, yes bool, text string, expected *uint64) (Revision, error) {
-	outlook := upgradeOutlook{session: s.specServer.session, servers: s.Servers, apis: s.upkeepServer.kubernetes}
+	outlook := upgradeOutlook{session: s.specServer.session, servers: s.Servers, apis: s.upkeepServer.kubernetes, nodes: s.upkeepServer.kubernetes}
 	return s.apply(ctx, yes, text, expected, outlook)
 }
 

@@ -74,7 +74,8 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 		k := w.named("w1").agent().upkeeper
 		slow, turn := &slowFetch{task: k.tasks[len(k.tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		// The agent's own loop has nothing to do, and would reset the status.
-		k = &upkeeper{session: k.session, turns: noTurns{}, status: k.status, kubernetes: k.kubernetes, server: k.server, planeTurn: k.planeTurn, gate: k.gate}
+		k = &upkeeper{session: k.session, turns: noTurns{}, status: k.status, kubernetes: k.kubernetes, server: k.server, planeTurn: k.planeTurn, gate: k.gate,
+			drainer: &drainer{session: k.session, server: k.server}}
 		var err error
 		for claimed := false; slow.prepared < 2; claimed = slow.prepared > 0 {
 			pass(time.Second)

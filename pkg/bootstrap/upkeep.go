@@ -42,6 +42,7 @@ type upkeeper struct {
 	status     *upkeepStatus
 	kubernetes Kubernetes
 	server     *upkeepServer
+	drainer    *drainer
 	planeTurn  *planeTurn
 	ips        *elasticIPs
 	*gate
@@ -87,13 +88,15 @@ func (k *upkeeper) look(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	k.status.set(ctx, "", "")
+	k.drainer.forget()
 	return upkeepIdle, nil
 }
 
 // liftStaleCordon uncordons this node if muster cordoned it and it has no turn, which happens when
-// a restore brings back a node that was being drained. A cordon by a person stays.
+// a restore brings back a node that was being drained. A cordon by a person stays, and so does that
+// of a server that is leaving.
 func (k *upkeeper) liftStaleCordon(ctx context.Context) {
-	if !k.board.read().Cordoned {
+	if own := k.board.read(); !own.Cordoned || own.Spared != "" || own.Phase != member.Ready {
 		return
 	}
 	if _, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
@@ -108,6 +111,10 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 		state = member.UpkeepNext
 	}
 	k.status.set(ctx, turn.Task, state)
+	if err := k.drainer.backoff(); err != nil && !claimed {
+		k.status.standBack(true)
+		return upkeepIdle, err
+	}
 	switch v := k.verdict(ctx, t, claimed); {
 	case v.Yield && claimed:
 		return upkeepBusy, cmp.Or(k.giveBack(ctx), errors.New(v.Why))
@@ -115,7 +122,7 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 		return askAgain(v, claimed), errors.New(v.Why)
 	case !claimed:
 		err := t.prepare(ctx, turn.Goal)
-		if k.status.standBack(err != nil); err != nil {
+		if k.status.standBack(err != nil && !k.isControlPlane()); err != nil {
 			return upkeepIdle, err
 		}
 		if err := k.turns.Save(turn); err != nil {
@@ -124,12 +131,11 @@ func (k *upkeeper) approach(ctx context.Context, t task, turn Turn, claimed bool
 		return 0, nil
 	}
 	if k.drains(turn.Task) {
-		reply, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepDrain})
-		if err == nil && len(reply.Pods) > 0 {
-			err = errors.New(enumerate(reply.Pods))
-		}
-		if err != nil {
-			return upkeepBusy, fmt.Errorf("its node is being drained: %w", err)
+		switch state, err := k.drainer.step(ctx, turn.Task); state {
+		case drainPending:
+			return upkeepBusy, err
+		case drainGaveUp:
+			return upkeepBusy, errors.Join(err, k.giveBack(ctx))
 		}
 	}
 	if err := t.prepare(ctx, turn.Goal); err != nil {
@@ -154,7 +160,7 @@ func (k *upkeeper) verdict(ctx context.Context, t task, claimed bool) agent.Turn
 		r.ClaimedFor = k.now().Sub(own.Upkeep.Since)
 	}
 	v, unsafe := k.admit(ctx, r, spaceOf(t))
-	if unsafe {
+	if unsafe && !k.isControlPlane() { // what stops one control plane is a warning for the others
 		k.status.standBack(true)
 	}
 	return v
@@ -253,6 +259,7 @@ func (k *upkeeper) giveBack(ctx context.Context) error {
 	if _, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
 		return fmt.Errorf("uncordoning its node: %w", err)
 	}
+	k.drainer.reset()
 	return k.turns.Save(Turn{})
 }
 
@@ -281,9 +288,9 @@ func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
 	}
 }
 
-// standBack lets later workers go first while this one cannot begin. Control planes keep their order.
+// standBack lets later servers go first while this one cannot begin.
 func (u *upkeepStatus) standBack(deferred bool) {
-	if deferred = deferred && !u.isControlPlane(); deferred != u.board.read().Upkeep.Deferred {
+	if deferred != u.board.read().Upkeep.Deferred {
 		u.board.change(func(s *member.Status) { s.Upkeep.Deferred = deferred })
 	}
 }

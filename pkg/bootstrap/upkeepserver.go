@@ -38,11 +38,15 @@ func (s *upkeepServer) Upkeep(ctx context.Context, from agent.Caller, r agent.Up
 	case err != nil:
 	case r.Step == agent.UpkeepDrain:
 		if err = s.kubernetes.CordonForUpkeep(ctx, row.Name, true); err == nil {
-			reply.Pods, err = evict(ctx, s.kubernetes, row.Name)
+			reply.Pods, err = evict(ctx, s.protecting(s.kubernetes), row.Name)
+		}
+	case r.Step == agent.UpkeepEvict:
+		if err = s.kubernetes.CordonForUpkeep(ctx, row.Name, true); err == nil {
+			reply.Drain, err = evictListed(ctx, s.protecting(s.kubernetes), row.Name, r.Drain)
 		}
 	case r.Step == agent.UpkeepUncordon:
 		err = s.kubernetes.CordonForUpkeep(ctx, row.Name, false)
-	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot}, r.Task):
+	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot, member.TaskScaleDown}, r.Task):
 		const longest = 250 // bytes, so that a thousand servers fit into one ConfigMap
 		err = s.kubernetes.Report(ctx, row.Name, r.Task, shortened(r.Text, longest), r.Failed)
 	case r.Step == agent.UpkeepProblem:

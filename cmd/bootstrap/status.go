@@ -125,6 +125,7 @@ func writeRemarks(w io.Writer, s member.Status) {
 	if s.Spared != "" {
 		fmt.Fprintf(w, "%s leaves automatically: %s\n", name, oneLine(s.Spared))
 	}
+	writeDrain(w, name, s)
 	if s.Spec.Revision < s.Spec.Newest {
 		fmt.Fprintf(w, "%s uses revision %d of the spec, the newest is %d: %s\n", name, s.Spec.Revision, s.Spec.Newest, oneLine(s.Spec.Lag))
 	}

@@ -45,6 +45,10 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "No server has a snapshot of etcd of the last two days."}
+      - alert: MusterDrainBlocked
+        expr: time() - muster_drain_blocked_timestamp_seconds > 15 * 60
+        labels: {severity: warning}
+        annotations: {summary: "The drain of {{ $labels.instance }} is blocked. bootstrap status names the pods and what blocks them."}
       - alert: MusterKeepsRepairing
         expr: increase(muster_repairs_total[1h]) > 20
         labels: {severity: warning}

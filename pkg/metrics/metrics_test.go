@@ -29,6 +29,7 @@ func example() string {
 		Peers: []member.PeerStatus{{Address: netip.MustParseAddr("169.254.255.1"), State: "established"}, {Address: netip.MustParseAddr("169.254.255.2")}},
 	}
 	s.Health, s.Certificates.End, s.Snapshots.Newest.Time = &member.Health{Failed: []member.Check{{Name: "kubelet"}}}, day.AddDate(1, 0, 0), day
+	s.Drain.Since = day
 	return Text(s, []string{"kubelet"}, counts)
 }
 

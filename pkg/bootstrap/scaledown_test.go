@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -47,8 +46,8 @@ func TestShrink(t *testing.T) {
 		}
 		w.awaitLeft("cp3")
 		pass(time.Minute)
-		const why = "revision 2 of the spec has controlPlanes: 1, and this one is surplus; waiting for its pods to be evicted: default/held: "
-		if got := w.status("cp2"); !strings.HasPrefix(got.Spared, why) || got.Phase != member.Ready {
+		const why = "revision 2 of the spec has controlPlanes: 1, and this one is surplus; its node is being drained (since "
+		if got := w.status("cp2"); !strings.HasPrefix(got.Spared, why) || !strings.Contains(got.Spared, "default/held: ") || got.Phase != member.Ready {
 			t.Errorf("cp2 is %s and says %q, expected to wait for its pod", got.Phase, got.Spared)
 		}
 		w.mu.Lock()
@@ -86,7 +85,7 @@ func TestShrinkIsTakenBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.until(2*time.Minute, "cp3 to drain", func() error {
-			if !slices.Contains(w.graves.departed, "cordon cp3") { // the world is locked
+			if !w.named("cp3").upkept.cordoned { // the world is locked
 				return fmt.Errorf("%q", w.graves.departed)
 			}
 			return nil
@@ -105,6 +104,33 @@ func TestShrinkIsTakenBack(t *testing.T) {
 				t.Errorf("%s says %q", name, got)
 			}
 		}
+	})
+}
+
+// A surplus control plane whose drain times out takes pods again, reports that, and leaves
+// at a later attempt. The dry run names the data that the drain deletes.
+func TestShrinkDrainTimesOut(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := threeOf(t)
+		defer w.shutdown()
+		w.setPods("cp3", heldPod, cachePod, operatorPod)
+		w.setPods("cp1", plan.Pod{Namespace: "default", Name: "stays"})
+		short := []string{"\nspec:\n", "\nspec:\n  upkeep: {drain: {timeout: 1m, retryAfter: 2m}}\n"}
+		r, err := w.apply("cp1", false, nil, short...)
+		if next := strings.Join(r.Next, "\n"); err != nil || !strings.Contains(next, "shop/cache on cp3 (emptyDir data).") || strings.Contains(next, "default/stays") {
+			t.Fatalf("the dry run: %v\n%s", err, next)
+		}
+		if _, err := w.apply("cp1", true, nil, short...); err != nil {
+			t.Fatal(err)
+		}
+		pass(2 * time.Minute)
+		got, cordoned := w.status("cp3").Drain, fakeUpkeep{w.named("cp3")}.get().cordoned
+		if got.Task != member.TaskScaleDown || !got.RetryAt.After(time.Now()) || !strings.Contains(got.Reason, "budget web") || cordoned {
+			t.Fatalf("after the timeout: %+v, cordoned: %t", got, cordoned)
+		}
+		w.setPods("cp3", operatorPod)
+		w.awaitLeft("cp3")
 	})
 }
 

@@ -66,4 +66,8 @@ func (s Snapshot) Name() string {
 type SnapshotStatus struct {
 	Newest  Snapshot `json:"newest,omitzero"`
 	Problem string   `json:"problem,omitempty"` // a sentence
+	// Saving says that it is saving one now. The other control planes wait for that.
+	Saving bool `json:"saving,omitempty"`
+	// UploadFailingSince is set while uploads to S3 fail. Problem has the reason.
+	UploadFailingSince time.Time `json:"uploadFailingSince,omitzero"`
 }

@@ -49,7 +49,7 @@ func newServer(t *testing.T) *server {
 	rand.Read(s.database)
 	sum := sha256.Sum256(s.database)
 	s.database = append(s.database, sum[:]...)
-	root, now := t.TempDir(), time.Now()
+	root, now := t.TempDir(), time.Now().AddDate(0, 0, -30)
 	s.Saver = Saver{
 		Store: &Store{Dir: root + layout.Snapshots, Cluster: func() string { return "ours" }, Keep: 3, Write: os.WriteFile, Space: func() (int64, int64, error) { return s.free, s.total, nil }},
 		Etcd:  etcd{s}, Key: func() (Key, error) { return DeriveKey([]byte("ours")) }, Recipients: []string{s.operator.Recipient().String()},
@@ -135,8 +135,8 @@ func TestKept(t *testing.T) {
 		"by number":               {1000 * size, 1000 * size, 3, false},
 		"a tenth of the disk":     {25 * size, 25 * size, 2, false},
 		"the newest, even beyond": {5 * size, 5 * size, 1, false},
-		"the oldest make room":    {100 * size, 1000 * size, 2, false},
-		"not in vain":             {99 * size, 1000 * size, 3, true},
+		"the oldest make room":    {200 * size, 1000 * size, 2, false},
+		"not in vain":             {199 * size, 1000 * size, 3, true},
 	} {
 		s := newServer(t)
 		for range 3 {

@@ -12,7 +12,9 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/diskspace"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -22,10 +24,13 @@ type Store struct {
 	Dir     string
 	Cluster func() string // hash of the cluster CA
 	Keep    int
-	Space   func() (free, total int64, err error)                  // of the disk, in bytes
-	Write   func(path string, data []byte, perm fs.FileMode) error // atomic and durable
+	// Space, if set, replaces the size in bytes of the file system of Dir. The kubelet's default
+	// eviction thresholds then apply, not those of this server.
+	Space func() (free, total int64, err error)
+	Write func(path string, data []byte, perm fs.FileMode) error // atomic and durable
 
-	mu sync.Mutex // for adding and removing
+	mu         sync.Mutex // for adding and removing
+	describing sync.Mutex
 }
 
 // description lies beside each snapshot, and is written after it.
@@ -37,9 +42,8 @@ type description struct {
 const (
 	descriptionVersion = 1
 	descriptionSuffix  = ".json"
-	// diskShare is the part of the disk that snapshots may take, and the part that they leave
-	// free: below a tenth the kubelet evicts pods.
-	diskShare = 10
+	partial            = ".part"
+	diskShare          = 10 // snapshots take at most a tenth of the disk
 )
 
 func readDescription(path string) (member.Snapshot, error) {
@@ -54,7 +58,20 @@ func readDescription(path string) (member.Snapshot, error) {
 	return d.Snapshot, err
 }
 
+// describe writes the description of a snapshot. An upload and a test restore run side by side,
+// so neither may undo what the other recorded, or describe a snapshot that has expired since.
 func (s *Store) describe(one member.Snapshot) error {
+	s.describing.Lock()
+	defer s.describing.Unlock()
+	if _, err := os.Stat(s.path(one)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if stored, err := readDescription(s.path(one) + descriptionSuffix); err == nil {
+		one.Uploaded = one.Uploaded || stored.Uploaded
+		if stored.Restored.After(one.Restored) {
+			one.Restored = stored.Restored
+		}
+	}
 	data, err := json.Marshal(description{descriptionVersion, one})
 	if err != nil {
 		return err
@@ -64,7 +81,7 @@ func (s *Store) describe(one member.Snapshot) error {
 
 func (s *Store) path(one member.Snapshot) string { return filepath.Join(s.Dir, one.Name()) }
 
-// List has the complete snapshots, the newest first.
+// List has the complete snapshots, the newest first. Misdated ones come last, and so expire first.
 func (s *Store) List() (list []member.Snapshot) {
 	paths, _ := filepath.Glob(filepath.Join(s.Dir, "etcd-*"+descriptionSuffix)) // the pattern is valid
 	cluster := s.Cluster()
@@ -77,7 +94,7 @@ func (s *Store) List() (list []member.Snapshot) {
 			list = append(list, one)
 		}
 	}
-	slices.SortFunc(list, func(a, b member.Snapshot) int { return b.Time.Compare(a.Time) })
+	slices.SortFunc(list, member.SnapshotOrder(list, time.Now()))
 	return list
 }
 
@@ -114,7 +131,7 @@ func (s *Store) Receive(one member.Snapshot, from io.Reader) error {
 func (s *Store) add(one member.Snapshot, write func(io.Writer) error) (member.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	part := filepath.Join(s.Dir, ".part")
+	part := filepath.Join(s.Dir, partial)
 	defer os.Remove(part) //nolint:errcheck // gone when all went well
 	size, sum, err := writeSynced(part, write)
 	if err != nil {
@@ -131,9 +148,9 @@ func (s *Store) add(one member.Snapshot, write func(io.Writer) error) (member.Sn
 	if err := s.describe(one); err != nil {
 		return one, err
 	}
-	_, total, err := s.Space()
+	disk, err := s.disk()
 	for i, o := range older {
-		if size += o.Size; err == nil && (i+1 >= s.Keep || size > total/diskShare) {
+		if size += o.Size; err == nil && (i+1 >= s.Keep || size > disk.Capacity/diskShare) {
 			err = s.remove(o)
 		}
 	}
@@ -149,7 +166,7 @@ func writeSynced(path string, write func(io.Writer) error) (size int64, sum stri
 		return 0, "", err
 	}
 	hash := sha256.New()
-	if err = write(io.MultiWriter(f, hash)); err == nil {
+	if err = write(io.MultiWriter(paced(f), hash)); err == nil {
 		size, err = f.Seek(0, io.SeekCurrent)
 	}
 	return size, hex.EncodeToString(hash.Sum(nil)), errors.Join(err, f.Sync(), f.Close())
@@ -159,22 +176,35 @@ func (s *Store) remove(one member.Snapshot) error {
 	return errors.Join(os.Remove(s.path(one)), os.Remove(s.path(one)+descriptionSuffix))
 }
 
-// makeRoom removes the oldest snapshots until so many bytes may be written: never the
-// newest, and none where that would not be enough.
+func (s *Store) disk() (d diskspace.Disk, err error) {
+	if s.Space == nil {
+		return diskspace.Stat("/", s.Dir)
+	}
+	defaults := diskspace.Defaults()
+	d = diskspace.Disk{Path: s.Dir, Thresholds: slices.Concat(defaults.NodeFS, defaults.ImageFS)}
+	d.Free, d.Capacity, err = s.Space()
+	return d, err
+}
+
+// makeRoom removes the oldest snapshots until so many bytes may be written without causing
+// DiskPressure. It never removes the newest, and removes none if that would not be enough.
 func (s *Store) makeRoom(need int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	free, total, err := s.Space()
+	if err := os.RemoveAll(filepath.Join(s.Dir, partial)); err != nil { // left by a power loss
+		return err
+	}
+	disk, err := s.disk()
 	if err != nil {
 		return err
 	}
-	list, missing := s.List(), need+total/diskShare-free
+	list, missing := s.List(), need-disk.Room()
 	kept := len(list)
 	for ; missing > 0 && kept > 1; kept-- {
 		missing -= list[kept-1].Size
 	}
 	if missing > 0 {
-		return fmt.Errorf("the disk of %s lacks %d MiB, if a tenth of it is to stay free: free space there", s.Dir, missing>>20+1)
+		return disk.Check(need)
 	}
 	for _, one := range list[kept:] {
 		err = errors.Join(err, s.remove(one))

@@ -102,7 +102,7 @@ func create(path string, content io.Reader) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.Copy(f, content)
+	_, err = io.Copy(paced(f), content)
 	return errors.Join(err, f.Close())
 }
 

@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/x509"
+	"net/netip"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,20 +28,37 @@ type Snapshots struct {
 	S3         S3       `yaml:"s3,omitempty"`
 }
 
-// S3 is a bucket that gets every snapshot. muster only puts objects there: give its key no
-// other right, and let a lifecycle rule delete old ones.
+// S3 is a bucket that gets every snapshot. muster only uploads: allow its key s3:PutObject and
+// s3:AbortMultipartUpload, and let a lifecycle rule delete old objects.
 type S3 struct {
 	// Endpoint is the URL of the service, without the bucket.
 	Endpoint string `yaml:"endpoint,omitempty" example:"https://s3.eu-central-1.amazonaws.com"`
 	// Bucket must exist. Objects are named after the cluster: NAME/etcd-TIME-….tar.gz.age.
 	Bucket string `yaml:"bucket,omitempty" example:"backups"`
-	// Region is that of the bucket. Default: us-east-1.
+	// Region is that of the bucket. If the service names another one, muster uses that. Default: us-east-1.
 	Region string `yaml:"region,omitempty" example:"eu-central-1"`
 	// AccessKeyID names the key.
 	AccessKeyID string `yaml:"accessKeyID,omitempty" example:"muster-backups"`
-	// SecretAccessKey is its secret. To keep it out of user-data, add s3 with `bootstrap apply`.
+	// SecretAccessKey is its secret. To keep it out of user-data, use secretName instead.
 	SecretAccessKey Secret `yaml:"secretAccessKey,omitempty"`
+	// SecretName is a Secret in kube-system with the keys accessKeyID and secretAccessKey, which
+	// replace those two here. It is read before each upload.
+	SecretName string `yaml:"secretName,omitempty" example:"muster-s3"`
+	// Prefix comes before the cluster's name in object keys: PREFIX/NAME/etcd-….
+	Prefix string `yaml:"prefix,omitempty" example:"clusters/production"`
+	// Addressing is where requests name the bucket: in the path (HOST/BUCKET), or in the host
+	// name (BUCKET.HOST, virtual-hosted style). Default: path.
+	Addressing string `yaml:"addressing,omitempty" allowed:"path virtual"`
+	// CA has the PEM certificates of a private CA, which are trusted for the endpoint in addition
+	// to those of the operating system.
+	CA string `yaml:"ca,omitempty" example:"|"`
 }
+
+// Values of S3.Addressing.
+const (
+	S3Path    = "path"
+	S3Virtual = "virtual"
+)
 
 // WithDefaults has values where the file has none. They are never written out: earlier
 // agents do not know the keys.
@@ -79,19 +99,59 @@ func (v *validator) snapshots() {
 
 const exampleRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
-var bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{2,62}$`)
+var (
+	bucketName    = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{2,62}$`)
+	keyPrefix     = regexp.MustCompile(`^(\w[\w.=-]*(/|$))+$`)
+	lowercaseName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$`)
+)
 
 func (v *validator) s3(at string, s S3) {
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" {
 		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "is not an http or https URL without user and query")
+	} else {
+		v.s3Endpoint(at, s, u)
 	}
 	if strings.Contains(s.Endpoint, ".amazonaws.com") && s.Region == "" {
 		v.missing(at+".region", "AWS needs that of the bucket, such as eu-central-1")
 	}
 	if !bucketName.MatchString(s.Bucket) {
 		v.errorf(at+".bucket", "3 to 63 letters, digits, dots and hyphens", "%q is not the name of a bucket", abbreviate(s.Bucket))
+	} else if s.Addressing == S3Virtual && !lowercaseName.MatchString(s.Bucket) {
+		v.errorf(at+".bucket", "use addressing: path", "%q cannot be part of a host name", s.Bucket)
 	}
-	if s.AccessKeyID == "" || s.SecretAccessKey == "" {
-		v.errorf(at, "use a key that may only put objects", "needs accessKeyID and secretAccessKey")
+	if s.Prefix != "" && (len(s.Prefix) > 512 || !keyPrefix.MatchString(s.Prefix)) {
+		v.errorf(at+".prefix", "letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
+	}
+	if s.CA != "" && (strings.Contains(s.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA))) {
+		v.errorf(at+".ca", "paste the CA's certificate after ca: |", "must be PEM certificates, without a private key")
+	}
+	switch {
+	case s.SecretName == "" && (s.AccessKeyID == "" || s.SecretAccessKey == ""):
+		v.errorf(at, "use a key that may only upload", "needs secretName, or accessKeyID and secretAccessKey")
+	case s.SecretName == "":
+	case s.AccessKeyID != "" || s.SecretAccessKey != "":
+		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with a key in the cluster file")
+	case len(s.SecretName) > 253 || !lowercaseName.MatchString(s.SecretName): // not shown: it may be the key itself
+		v.errorf(at+".secretName", "lowercase letters, digits, dots and hyphens; the namespace is always kube-system", "is not the name of a Secret")
+	}
+}
+
+// s3Endpoint only warns of a bucket in the endpoint: a host may well be named like its bucket,
+// and existing clusters keep their objects where they are.
+func (v *validator) s3Endpoint(at string, s S3, u *url.URL) {
+	const twice = "seems to contain the bucket, which muster adds again: objects would be stored below %s/"
+	_, err := netip.ParseAddr(u.Hostname())
+	switch inHost := strings.HasPrefix(u.Host, s.Bucket+"."); {
+	case s.Addressing == S3Virtual && err == nil:
+		v.errorf(at+".addressing", "use addressing: path", "virtual needs a host name in the endpoint, not an IP address")
+	case s.Addressing == S3Virtual && inHost:
+		v.warnf(at+".endpoint", "remove the bucket from it", "seems to contain the bucket, which muster adds to the host name again")
+	case s.Addressing == "" && inHost:
+		v.warnf(at+".endpoint", "remove the bucket from it and set addressing: virtual; if that is the service's own name, set addressing: path", twice, s.Bucket)
+	case s.Bucket != "" && slices.Contains(strings.Split(u.Path, "/"), s.Bucket):
+		v.warnf(at+".endpoint", "remove the bucket from it; for a folder in the bucket, set prefix", twice, s.Bucket)
+	}
+	if s.CA != "" && u.Scheme == "http" {
+		v.warnf(at+".ca", "use an https endpoint", "has no effect with http")
 	}
 }

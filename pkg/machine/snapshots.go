@@ -7,8 +7,6 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/durable"
@@ -28,11 +26,11 @@ type snapshots struct {
 
 func newSnapshots(k *kubeadm.Kubeadm, have *artefacts) snapshots {
 	spec := k.Cluster.Spec.Upkeep.Snapshots.WithDefaults()
-	store := &snapshot.Store{Dir: layout.Snapshots, Cluster: k.NodeCA, Keep: spec.Keep, Space: stateSpace, Write: durable.WriteFile}
+	store := &snapshot.Store{Dir: layout.Snapshots, Cluster: k.NodeCA, Keep: spec.Keep, Write: durable.WriteFile}
 	have.sources = append(have.sources, store.Open)
 	return snapshots{
 		Saver:  snapshot.Saver{Store: store, Etcd: kubeadm.EtcdData{Kubeadm: k}, Key: snapshotKey, Recipients: spec.Recipients, Now: time.Now, Root: "/"},
-		Bucket: snapshot.Bucket{S3: spec.S3, Folder: k.Cluster.Metadata.Name, From: store, HTTP: toMirrors()},
+		Bucket: snapshot.Bucket{S3: spec.S3, Folder: k.Cluster.Metadata.Name, From: store, HTTP: snapshot.NewS3Client(spec.S3.CA), Secrets: &kubeadm.SecretReader{Kubeadm: k}},
 		peers:  have,
 	}
 }
@@ -46,10 +44,13 @@ func (s snapshots) Fetch(ctx context.Context, from agent.Peer, one member.Snapsh
 	return s.Receive(one, file)
 }
 
-func stateSpace() (free, total int64, err error) {
-	var s unix.Statfs_t
-	err = unix.Statfs(layout.State, &s)
-	return int64(s.Bavail) * s.Bsize, int64(s.Blocks) * s.Bsize, err
+// DatabaseSize is the size of this server's etcd database, or 0 if it has none.
+func (snapshots) DatabaseSize() int64 {
+	info, err := os.Stat(layout.EtcdData + "/member/snap/db")
+	if err != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 // snapshotKey comes from the key of the cluster CA, which never changes.

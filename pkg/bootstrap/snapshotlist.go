@@ -87,5 +87,8 @@ func (k *snapshotKeeper) listOn(ctx context.Context, servers []member.Member) (a
 	}
 	asked.Wait()
 	slices.Sort(silent)
-	return MergeSnapshots(on), silent
+	all = MergeSnapshots(on)
+	order := member.SnapshotOrder(slices.Concat(slices.Collect(maps.Values(on))...), k.now())
+	slices.SortStableFunc(all, func(a, b KeptSnapshot) int { return order(a.Snapshot, b.Snapshot) })
+	return all, silent
 }

@@ -16,10 +16,28 @@ import (
 const (
 	snapshotFirst = 10 * time.Minute // after an agent's start: a cluster that forms has other work
 	snapshotLook  = 2 * time.Minute  // between two looks, at most
-	// SnapshotPatience bounds one snapshot with its copies.
+	// SnapshotPatience bounds each step for a small database: saving it, one copy, a test restore.
+	// Larger ones get more.
 	SnapshotPatience = 30 * time.Minute
 	testRestoreEvery = 7 * 24 * time.Hour
 )
+
+// snapshotTimeout bounds one step that moves so many bytes.
+func snapshotTimeout(size int64) time.Duration {
+	const slowest = 1 << 20 // bytes a second
+	return SnapshotPatience + time.Duration(size/slowest)*time.Second
+}
+
+// databaseSizer is implemented by Snapshots that know the size of this server's etcd database.
+type databaseSizer interface{ DatabaseSize() int64 }
+
+// databaseTimeout bounds one step that moves the whole database.
+func (k *snapshotKeeper) databaseTimeout() time.Duration {
+	if s, ok := k.store.(databaseSizer); ok {
+		return snapshotTimeout(s.DatabaseSize())
+	}
+	return SnapshotPatience
+}
 
 // snapshotKeeper saves etcd on control planes, and has other servers keep copies.
 type snapshotKeeper struct {
@@ -34,6 +52,8 @@ type snapshotKeeper struct {
 	tested string     // sha256 of the last that was
 	failed error      // of that test
 	copied string     // sha256 of the last that has all its copies
+
+	lookErr, uploadErr error // guarded by the board
 }
 
 // keep saves etcd whenever no control plane has a recent snapshot.
@@ -43,48 +63,65 @@ func (k *snapshotKeeper) keep(ctx context.Context) error {
 		return nil
 	}
 	every := k.cluster.Spec.Upkeep.Snapshots.WithDefaults().Every
-	for pause := min(every/4, snapshotFirst); sleep(ctx, pause) == nil; pause = min(every/10, snapshotLook) {
-		err := k.look(ctx, every)
-		upload, cancel := context.WithTimeout(ctx, max(every, SnapshotPatience))
-		err = errors.Join(err, k.store.Upload(upload, k.self.Node.Name))
-		cancel()
-		text := ""
-		if err != nil && ctx.Err() == nil {
-			if text = err.Error(); !sameButTimes(text, k.board.read().Snapshots.Problem) {
-				k.log.Warn("snapshot", "error", err)
+	repeat := func(last *error, do func() error) {
+		for pause := min(every/4, snapshotFirst); sleep(ctx, pause) == nil; pause = min(every/10, snapshotLook) {
+			if err := do(); ctx.Err() == nil {
+				k.note(last, err)
 			}
 		}
-		k.board.change(func(s *member.Status) { s.Snapshots.Problem = text })
-		k.tell()
 	}
+	var uploads sync.WaitGroup // side by side: a slow upload must not delay the next snapshot
+	uploads.Go(func() { repeat(&k.uploadErr, func() error { return k.store.Upload(ctx, k.self.Node.Name) }) })
+	repeat(&k.lookErr, func() error { return k.look(ctx, every) })
+	uploads.Wait()
 	return nil
 }
 
+// note shows the outcome of a look or an upload in the status, and logs it if it is a new error.
+func (k *snapshotKeeper) note(last *error, err error) {
+	var before error
+	now := k.now()
+	k.board.change(func(s *member.Status) {
+		before, *last = *last, err
+		s.Snapshots.Problem = ""
+		if both := errors.Join(k.lookErr, k.uploadErr); both != nil {
+			s.Snapshots.Problem = both.Error()
+		}
+		if k.uploadErr == nil {
+			s.Snapshots.UploadFailingSince = time.Time{}
+		} else if s.Snapshots.UploadFailingSince.IsZero() {
+			s.Snapshots.UploadFailingSince = now
+		}
+	})
+	if err != nil && (before == nil || !sameButTimes(err.Error(), before.Error())) {
+		k.log.Warn("snapshot", "error", err)
+	}
+	k.tell()
+}
+
 // look saves etcd if that is due, and makes up for what the newest snapshot lacks. Nobody is
-// elected for it: each control plane waits two looks longer than the one before, etcd's leader longest.
+// elected for it: each control plane waits two looks longer than the one before, etcd's leader
+// longest, and all wait while one is saving.
 func (k *snapshotKeeper) look(ctx context.Context, every time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, SnapshotPatience)
-	defer cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	rows := k.rows(ctx)
+	// In this order, a save that ends meanwhile is seen by one of the two.
+	saving := savingNow(k.askControlPlanes(ctx, rows))
 	newest := k.newest(ctx, rows)
-	if k.now().Sub(newest.Time) < every {
+	switch {
+	case k.now().Sub(newest.Time) < every:
 		k.looks = 0
-	} else {
-		planes := memberNames(rows, member.ControlPlane)
-		rank := slices.Index(planes, k.self.Node.Name)
-		if len(planes) > 1 && k.etcd.Leads(ctx) {
-			rank = len(planes)
+	case saving == nil:
+		if k.looks++; k.looks <= 2*k.rank(ctx, rows) {
+			break
 		}
-		if k.looks++; k.looks > 2*rank {
-			err := k.current(ctx)
-			if err == nil {
-				newest, err = k.save(ctx, newest)
-			}
-			if err != nil {
-				return err
-			}
+		var err error
+		if newest, err = k.saveAlone(ctx, rows, newest); errors.Is(err, errSaving) {
+			k.looks = 0 // both may have given way, so the ranks decide again
+			return nil
+		} else if err != nil {
+			return err
 		}
 	}
 	if newest.By != k.self.Node.Name || !slices.ContainsFunc(k.store.List(), func(s member.Snapshot) bool { return s.SHA256 == newest.SHA256 }) {
@@ -93,19 +130,28 @@ func (k *snapshotKeeper) look(ctx context.Context, every time.Duration) error {
 	return errors.Join(k.spread(ctx, newest, rows), k.test(ctx, newest), divergence(newest))
 }
 
-// newest is the newest snapshot on any control plane, with the last test restore of any. What a
-// wrong clock dated into the future would keep all others from being made, and does not count.
+func (k *snapshotKeeper) rank(ctx context.Context, rows []member.Member) int {
+	planes := memberNames(rows, member.ControlPlane)
+	if len(planes) > 1 && k.etcd.Leads(ctx) {
+		return len(planes)
+	}
+	return slices.Index(planes, k.self.Node.Name)
+}
+
+// newest is the newest snapshot on any control plane, with the last test restore of any. A date
+// in the future would keep all others from being made or tested, and does not count.
 func (k *snapshotKeeper) newest(ctx context.Context, rows []member.Member) (newest member.Snapshot) {
 	all, _ := k.listOn(ctx, controlPlanes(rows))
+	now := k.now()
 	var restored time.Time
 	for _, one := range all {
-		if one.Time.After(k.now().Add(snapshotFirst)) {
+		if one.InFuture(now) {
 			continue
 		}
 		if newest.Time.IsZero() {
 			newest = one.Snapshot
 		}
-		if one.Restored.After(restored) {
+		if one.Restored.After(restored) && one.Restored.Before(now.Add(member.SnapshotClockTolerance)) {
 			restored = one.Restored
 		}
 	}
@@ -116,13 +162,39 @@ func (k *snapshotKeeper) newest(ctx context.Context, rows []member.Member) (newe
 // current is nil when this member has what the majority has. One that is cut off would save the
 // same old data for ever, and keep the others from saving.
 func (k *snapshotKeeper) current(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, snapshotLook)
+	defer cancel()
 	if _, err := k.server.kubernetes.EtcdHas(ctx, k.self.Node.Name, k.self.Node.Private); err != nil {
 		return fmt.Errorf("this server's etcd reaches no majority, so only bootstrap snapshot saves it: %w", err)
 	}
 	return nil
 }
 
+// saveAlone saves etcd unless this member or this clock is in doubt, or another control plane is saving.
+func (k *snapshotKeeper) saveAlone(ctx context.Context, rows []member.Member, former member.Snapshot) (member.Snapshot, error) {
+	if err := k.current(ctx); err != nil {
+		return member.Snapshot{}, err
+	}
+	defer k.announce()() // before asking: of two that begin together, at least one sees the other
+	others := k.askControlPlanes(ctx, rows)
+	if err := savingNow(others); err != nil {
+		return member.Snapshot{}, err
+	}
+	if err := snapshotClock(others); err != nil {
+		return member.Snapshot{}, fmt.Errorf("not saving etcd here: %w", err)
+	}
+	return k.save(ctx, former)
+}
+
+// announce shows that this server is saving, until done is called.
+func (k *snapshotKeeper) announce() (done func()) {
+	k.board.change(func(s *member.Status) { s.Snapshots.Saving = true })
+	return func() { k.board.change(func(s *member.Status) { s.Snapshots.Saving = false }) }
+}
+
 func (k *snapshotKeeper) save(ctx context.Context, former member.Snapshot) (member.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, k.databaseTimeout())
+	defer cancel()
 	one, err := k.store.Save(ctx, k.self.Node.Name, former.Restored)
 	if err != nil {
 		return one, fmt.Errorf("saving etcd: %w", err)
@@ -138,6 +210,8 @@ func (k *snapshotKeeper) test(ctx context.Context, one member.Snapshot) error {
 		return nil
 	}
 	if k.tested != one.SHA256 {
+		ctx, cancel := context.WithTimeout(ctx, k.databaseTimeout())
+		defer cancel()
 		k.tested, k.failed = one.SHA256, k.store.TestRestore(ctx, one)
 	}
 	if k.failed != nil {
@@ -168,7 +242,9 @@ func (k *snapshotKeeper) spread(ctx context.Context, one member.Snapshot, rows [
 		if missing == 0 {
 			break
 		}
-		if _, err := k.fabric.Calls.Snapshots(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.SnapshotsRequest{Copy: &one}); err != nil {
+		ctx, cancel := context.WithTimeout(ctx, snapshotTimeout(one.Size))
+		_, err := k.fabric.Calls.Snapshots(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.SnapshotsRequest{Copy: &one})
+		if cancel(); err != nil {
 			failures = append(failures, m.Name+": "+err.Error())
 			continue
 		}
@@ -195,15 +271,27 @@ func snapshotHolders(rows []member.Member, self string) []member.Member {
 // fresh is nil when there is a snapshot of all members' data that is not older than within. This
 // control plane makes one where there is none.
 func (k *snapshotKeeper) fresh(ctx context.Context, within time.Duration) error {
-	newest := k.newest(ctx, k.rows(ctx))
+	rows := k.rows(ctx)
+	newest := k.newest(ctx, rows)
 	if k.now().Sub(newest.Time) < within {
 		return divergence(newest)
 	}
-	if err := k.current(ctx); err != nil {
-		return err
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for {
+		if newest = k.newest(ctx, rows); k.now().Sub(newest.Time) < within { // saved while this one waited
+			return divergence(newest)
+		}
+		one, err := k.saveAlone(ctx, rows, newest)
+		if err == nil {
+			_ = k.spread(ctx, one, rows) // the next look tries again, and reports what is missing
+			return divergence(one)
+		}
+		// By rank, so that two that gave way to each other do not meet again.
+		if !errors.Is(err, errSaving) || sleep(ctx, time.Duration(k.rank(ctx, rows)+2)*5*time.Second) != nil {
+			return err
+		}
 	}
-	one, _, err := k.SaveSnapshot(ctx)
-	return errors.Join(err, divergence(one))
 }
 
 // SaveSnapshot saves etcd now, with or without a majority. lacks is a sentence about what did
@@ -212,22 +300,25 @@ func (k *snapshotKeeper) SaveSnapshot(ctx context.Context) (one member.Snapshot,
 	if !k.connected.Load() || !k.isControlPlane() {
 		return one, "", fmt.Errorf("%w: this server has no etcd; run it on a control plane", agent.ErrRefused)
 	}
-	ctx, cancel := context.WithTimeout(ctx, SnapshotPatience)
-	defer cancel()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	rows := k.rows(ctx)
-	if one, err = k.save(ctx, k.newest(ctx, rows)); err != nil {
+	done := k.announce()
+	one, err = k.save(ctx, k.newest(ctx, rows))
+	if done(); err != nil {
 		return one, "", err
 	}
-	if err := errors.Join(k.spread(ctx, one, rows), divergence(one)); err != nil {
+	if err := errors.Join(k.spread(ctx, one, rows), divergence(one), snapshotClock(k.askControlPlanes(ctx, rows))); err != nil {
 		lacks = err.Error()
 	}
 	return one, lacks, nil
 }
 
-// tell shows the newest snapshot on this server in its status.
+// tell shows the newest snapshot on this server in its status. One from the future would hide
+// that the others are getting old.
 func (k *snapshotKeeper) tell() {
-	newest := append(k.store.List(), member.Snapshot{})[0]
+	now := k.now()
+	list := slices.DeleteFunc(k.store.List(), func(s member.Snapshot) bool { return s.InFuture(now) })
+	newest := append(list, member.Snapshot{})[0]
 	k.board.change(func(s *member.Status) { s.Snapshots.Newest = newest })
 }

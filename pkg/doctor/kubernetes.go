@@ -223,9 +223,13 @@ func (s Server) dates(remedy string, files ...string) member.Check {
 func (s Server) snapshot(ctx context.Context) member.Check {
 	return s.told(ctx, func(_ member.Status, t Told) member.Check {
 		var newest member.Snapshot
+		var failing []string
 		for _, o := range t.Servers {
-			if o.Snapshots.Newest.Time.After(newest.Time) {
-				newest = o.Snapshots.Newest
+			if one := o.Snapshots.Newest; one.Time.After(newest.Time) && !one.InFuture(time.Now()) {
+				newest = one
+			}
+			if !o.Snapshots.UploadFailingSince.IsZero() {
+				failing = append(failing, o.Name)
 			}
 		}
 		switch {
@@ -233,6 +237,8 @@ func (s Server) snapshot(ctx context.Context) member.Check {
 			return noNode
 		case time.Since(newest.Time) > 48*time.Hour:
 			return warn("Run bootstrap snapshot on a control plane.", "no snapshot of etcd was saved in the last two days")
+		case len(failing) > 0:
+			return warn("Run bootstrap status for the reason.", "uploads to S3 are failing on %s", strings.Join(failing, ", "))
 		case newest.Recipients == 0:
 			return warn("Add a key of yours to spec.upkeep.snapshots.recipients.", "snapshots are lost with the control planes")
 		}

@@ -1,0 +1,180 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// largeDatabase is what the control planes' sizedSnapshots share.
+type largeDatabase struct {
+	size                int64
+	step                time.Duration // that a save, a copy or a test restore takes
+	saving, most, saved atomic.Int32
+	upload              func(context.Context) error
+}
+
+type sizedSnapshots struct {
+	fakeSnapshots
+	*largeDatabase
+}
+
+// use must be called before the keepers' first look.
+func (d *largeDatabase) use(w *keptCluster) {
+	for _, s := range w.servers {
+		k := w.server(s.name).snapshotKeeper
+		k.store = sizedSnapshots{k.store.(fakeSnapshots), d}
+	}
+}
+
+func (s sizedSnapshots) DatabaseSize() int64 { return s.size }
+
+func (s sizedSnapshots) Save(ctx context.Context, by string, restored time.Time) (member.Snapshot, error) {
+	if n := s.saving.Add(1); n > 1 {
+		s.most.Store(n)
+	}
+	defer s.saving.Add(-1)
+	one := member.Snapshot{Time: s.s.now(), By: by, SHA256: by + time.Now().String(), Restored: restored, Size: s.size}
+	if err := sleep(ctx, s.step); err != nil {
+		return one, err
+	}
+	s.saved.Add(1)
+	return one, s.add("save", one)
+}
+
+func (s sizedSnapshots) Fetch(ctx context.Context, from agent.Peer, one member.Snapshot) error {
+	if err := sleep(ctx, s.step); err != nil {
+		return err
+	}
+	return s.fakeSnapshots.Fetch(ctx, from, one)
+}
+
+func (s sizedSnapshots) Upload(ctx context.Context, _ string) error {
+	if s.upload == nil {
+		return nil
+	}
+	return s.upload(ctx)
+}
+
+func (w *keptCluster) snapshotStatus(name string) member.SnapshotStatus {
+	return w.named(name).agent().board.read().Snapshots
+}
+
+func TestLargeDatabaseIsSavedOnce(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		d := &largeDatabase{size: 8 << 30, step: SnapshotPatience + time.Minute}
+		if testing.Short() {
+			d.step = 3 * snapshotLook // the next control plane's turn comes after two
+		}
+		d.use(w)
+		pass(snapshotFirst + 2*d.step + time.Minute)
+		if d.most.Load() > 1 || d.saved.Load() != 1 || w.snapshotStatus("w1").Newest.By != "cp1" {
+			t.Errorf("%d saved, up to %d at once; w1 has %+v", d.saved.Load(), d.most.Load(), w.snapshotStatus("w1"))
+		}
+	})
+}
+
+func TestUpgradesShareOneSnapshot(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		d := &largeDatabase{step: time.Minute}
+		d.use(w)
+		var all sync.WaitGroup
+		for _, name := range []string{"cp1", "cp2", "cp3"} {
+			k := w.server(name).snapshotKeeper
+			all.Go(func() {
+				if err := k.fresh(t.Context(), 10*time.Minute); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			})
+		}
+		if all.Wait(); d.saved.Load() != 1 {
+			t.Errorf("%d snapshots were saved", d.saved.Load())
+		}
+	})
+}
+
+func TestFailingUploadIsShownAndDelaysNoSnapshot(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		var hangs atomic.Bool
+		repaired := make(chan struct{})
+		d := &largeDatabase{upload: func(ctx context.Context) error {
+			if !hangs.Load() {
+				return errors.New("S3 answers 403")
+			}
+			select {
+			case <-repaired:
+			case <-ctx.Done():
+			}
+			return nil
+		}}
+		d.use(w)
+		pass(snapshotFirst + 2*snapshotLook)
+		hangs.Store(true)
+		pass(snapshotLook)
+		for _, s := range w.servers {
+			w.on(s.name, func(u *upkept) { u.snapshots = nil })
+		}
+		pass(snapshotLook)
+		if s := w.snapshotStatus("cp1"); s.Problem != "S3 answers 403" || s.UploadFailingSince.IsZero() || time.Since(s.UploadFailingSince) < 4*snapshotLook || d.saved.Load() != 2 {
+			t.Errorf("%d saved; %+v", d.saved.Load(), s)
+		}
+		close(repaired)
+		pass(time.Second)
+		if s := w.snapshotStatus("cp1"); s.Problem != "" || !s.UploadFailingSince.IsZero() {
+			t.Errorf("after the repair: %+v", s)
+		}
+	})
+}
+
+func TestWrongClockSavesNothing(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		w.named("cp1").skew.Store(int64(24 * time.Hour))
+		w.does("save cp2")
+		w.says(snapshotLook, "cp1", "clock differs from most control planes")
+		if _, warning, err := w.server("cp1").SaveSnapshot(t.Context()); err != nil || !strings.Contains(warning, "clock differs") {
+			t.Errorf("bootstrap snapshot: %q, %v", warning, err)
+		}
+	})
+}
+
+func TestSnapshotFromTheFutureHidesNothing(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		future := member.Snapshot{SHA256: "future", Revision: 1000, Time: time.Now().AddDate(1, 0, 0)}
+		recent := member.Snapshot{SHA256: "recent", Revision: 90_000_000, Time: time.Now().Add(-time.Hour), Restored: future.Time}
+		w.on("cp1", func(u *upkept) { u.snapshots = []member.Snapshot{future, recent} })
+		k := w.server("cp1").snapshotKeeper
+		k.tell()
+		all, _ := w.server("w1").ListSnapshots(t.Context())
+		newest := k.newest(t.Context(), k.rows(t.Context()))
+		if got := []string{w.snapshotStatus("cp1").Newest.SHA256, all[0].SHA256, newest.SHA256}; len(slices.Compact(slices.Clone(got))) != 1 || got[0] != "recent" {
+			t.Errorf("status, list and keeper take %v for the newest", got)
+		}
+		if !newest.Restored.IsZero() {
+			t.Errorf("no test restore is due before %s", newest.Restored)
+		}
+	})
+}
+
+func TestOneClockAlwaysSaves(t *testing.T) {
+	for _, row := range []struct {
+		hours   []time.Duration // that the others are ahead
+		refused bool
+	}{{nil, false}, {[]time.Duration{9}, false}, {[]time.Duration{0, 9}, false}, {[]time.Duration{-9, 9}, false}, {[]time.Duration{5, 9}, true}, {[]time.Duration{-9, -9, -9, 0}, true}} {
+		var others []answer
+		for _, h := range row.hours {
+			now := time.Now()
+			others = append(others, answer{asked: now, status: member.Status{Time: now.Add(h * time.Hour)}})
+		}
+		if err := snapshotClock(others); (err != nil) != row.refused {
+			t.Errorf("%d: %v", row.hours, err)
+		}
+	}
+}

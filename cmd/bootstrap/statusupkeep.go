@@ -16,7 +16,7 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	var now, caEnd time.Time
 	on := map[string][]member.Snapshot{}
 	for _, s := range servers {
-		if one := s.Snapshots.Newest; one.SHA256 != "" {
+		if one := s.Snapshots.Newest; one.SHA256 != "" && !one.InFuture(s.Time) {
 			on[s.Name], now = []member.Snapshot{one}, cmp.Or(now, s.Time)
 		}
 		if end := s.Certificates.CAEnd; !end.IsZero() && end.Sub(s.Time) < caWarning && s.Upkeep.Task != member.TaskRenewCA {
@@ -61,6 +61,12 @@ func writeUpkeep(w io.Writer, name string, s member.Status) {
 	}
 	if s.Etcd != "" {
 		fmt.Fprintf(w, "%s: %s\n", name, oneLine(s.Etcd))
+	}
+	if s.Snapshots.Saving {
+		fmt.Fprintf(w, "%s: saving an etcd snapshot\n", name)
+	}
+	if since := s.Snapshots.UploadFailingSince; !since.IsZero() {
+		fmt.Fprintf(w, "%s: snapshot uploads to S3 have been failing for %s\n", name, roughly(s.Time.Sub(since)))
 	}
 	if s.Snapshots.Problem != "" {
 		fmt.Fprintf(w, "%s: snapshots: %s\n", name, oneLine(s.Snapshots.Problem))

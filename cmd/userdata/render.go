@@ -196,7 +196,7 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 	if key := c.Spec.Upkeep.Snapshots.S3.SecretAccessKey; key == cluster.Hidden {
 		return cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder from when the cluster file was printed: put the key back", r.file, cluster.Hidden))
 	} else if key != "" {
-		fmt.Fprintln(s.Err, "warning: the key for S3 is in this user-data, which the provider and every server can read: let it do nothing but put objects")
+		fmt.Fprintln(s.Err, "warning: the key for S3 is in this user-data, which the provider and every server can read: let it do nothing but put objects, or use secretName")
 	}
 	if r.ca != "" {
 		if err := joining(&c, r.file, r.ca); err != nil {

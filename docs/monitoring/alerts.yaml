@@ -41,7 +41,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A CA ends within half a year. Run bootstrap rotate ca."}
       - alert: MusterSnapshotOld
-        expr: time() - max by (job) (muster_snapshot_timestamp_seconds) > 2 * 86400
+        expr: time() - max by (job) (muster_snapshot_timestamp_seconds < time() + 600) > 2 * 86400
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "No server has a snapshot of etcd of the last two days."}
@@ -49,6 +49,11 @@ groups:
         expr: time() - muster_drain_blocked_timestamp_seconds > 15 * 60
         labels: {severity: warning}
         annotations: {summary: "The drain of {{ $labels.instance }} is blocked. bootstrap status names the pods and what blocks them."}
+      - alert: MusterSnapshotUploadFailing
+        expr: muster_snapshot_upload_failing == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot upload etcd snapshots to S3. bootstrap status shows the reason."}
       - alert: MusterKeepsRepairing
         expr: increase(muster_repairs_total[1h]) > 20
         labels: {severity: warning}

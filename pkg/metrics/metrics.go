@@ -131,6 +131,7 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	write("ca_expiry_timestamp_seconds", "When the first CA of Kubernetes ends.", moment(s.Certificates.CAEnd))
 	write("snapshot_timestamp_seconds", "When the newest snapshot on this server was saved.", moment(s.Snapshots.Newest.Time))
 	write("drain_blocked_timestamp_seconds", "When a blocked drain of this node last made progress. Absent if no drain is blocked.", moment(s.Drain.Since))
+	write("snapshot_upload_failing", "Whether this server's uploads of snapshots to S3 are failing.", one(is(!s.Snapshots.UploadFailingSince.IsZero())))
 	write("check_failing", "Checks of this server that fail.", failing)
 	write("problem", "Causes in the diagnosis, while something seems wrong from this server.", problems)
 	write("repairs_total", "Times that the agent has set what was missing, the first time included.", counted["repairs"])

@@ -30,6 +30,7 @@ func example() string {
 	}
 	s.Health, s.Certificates.End, s.Snapshots.Newest.Time = &member.Health{Failed: []member.Check{{Name: "kubelet"}}}, day.AddDate(1, 0, 0), day
 	s.Drain.Since = day
+	s.Snapshots.UploadFailingSince = day
 	return Text(s, []string{"kubelet"}, counts)
 }
 

@@ -100,8 +100,7 @@ func (o *snapshotOptions) run(ctx context.Context, s cli.Streams, _ []string) er
 		}
 		return writeSnapshots(s, list)
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*bootstrap.SnapshotPatience) // another may be under way
-	defer cancel()
+	// No timeout here: the agent bounds each step by the size of the database.
 	fmt.Fprintln(s.Err, "Saving etcd, and copying the snapshot to other servers.")
 	var saved savedSnapshot
 	if err := service.Client(o.socket).Post(ctx, "/v1/snapshots", struct{}{}, &saved); err != nil {

@@ -20,8 +20,9 @@ import (
 // ask another, or a mirror.
 const (
 	givenAtOnce = 4
-	// givenWithin bounds one transfer: 300 MB in it are 500 KB/s.
+	// givenWithin bounds one transfer: 300 MB in it are 500 KB/s. Larger files get that rate too.
 	givenWithin = 10 * time.Minute
+	slowestRate = 500_000
 )
 
 // ArtifactHandler answers GET /v1/artifacts/SHA256 on the agent port with a
@@ -51,7 +52,11 @@ func ArtifactHandler(open func(sha256 string) (*os.File, error), who Identify) h
 			reply(w, http.StatusServiceUnavailable, failure{fmt.Sprintf("this server already sends artifacts to %d others", givenAtOnce)})
 			return
 		}
-		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(givenWithin)); err != nil {
+		within := givenWithin
+		if info, err := f.Stat(); err == nil {
+			within = max(within, time.Duration(info.Size()/slowestRate)*time.Second)
+		}
+		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(within)); err != nil {
 			reply(w, http.StatusInternalServerError, failure{err.Error()})
 			return
 		}

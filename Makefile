@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -81,12 +81,15 @@ check-apiserver: image ## give a real API server the speakers' manifests, and ki
 	MUSTER_COMPONENTS=$$(ls -dt $(MUSTER_CACHE)/components-*/bin | head -n 1) $(PURE) go test -count=1 ./pkg/speakers
 	$(PURE) go test -count=1 -timeout 1h ./pkg/loadbalancer -deep
 
+check-s3: go ## upload snapshots to a real MinIO, which checks signatures
+	test/check-s3.sh $(PURE) go test -count=1 -v -run TestMinIO ./pkg/snapshot
+
 check-packages: dist ## check the .deb files of make dist with lintian
 	test/need.sh packages
 	images/check-packages.sh dist
 
 # The image comes first, because tests skip when its programs are missing; then the short ones.
-CHECKS := image lint 'test ALL=1' check-apiserver fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
+CHECKS := image lint 'test ALL=1' check-apiserver check-s3 fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
 	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' crash-table image-test boot-arm64
 
 release-check: go ## run all long tests, for many hours, and print a table (CHECKS="fuzz 'test ALL=1'": only these)

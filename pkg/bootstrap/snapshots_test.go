@@ -10,59 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/member"
 )
-
-// largeDatabase is what the control planes' sizedSnapshots share.
-type largeDatabase struct {
-	size                int64
-	step                time.Duration // that a save, a copy or a test restore takes
-	saving, most, saved atomic.Int32
-	upload              func(context.Context) error
-}
-
-type sizedSnapshots struct {
-	fakeSnapshots
-	*largeDatabase
-}
-
-// use must be called before the keepers' first look.
-func (d *largeDatabase) use(w *keptCluster) {
-	for _, s := range w.servers {
-		k := w.server(s.name).snapshotKeeper
-		k.store = sizedSnapshots{k.store.(fakeSnapshots), d}
-	}
-}
-
-func (s sizedSnapshots) DatabaseSize() int64 { return s.size }
-
-func (s sizedSnapshots) Save(ctx context.Context, by string, restored time.Time) (member.Snapshot, error) {
-	if n := s.saving.Add(1); n > 1 {
-		s.most.Store(n)
-	}
-	defer s.saving.Add(-1)
-	one := member.Snapshot{Time: s.s.now(), By: by, SHA256: by + time.Now().String(), Restored: restored, Size: s.size}
-	if err := sleep(ctx, s.step); err != nil {
-		return one, err
-	}
-	s.saved.Add(1)
-	return one, s.add("save", one)
-}
-
-func (s sizedSnapshots) Fetch(ctx context.Context, from agent.Peer, one member.Snapshot) error {
-	if err := sleep(ctx, s.step); err != nil {
-		return err
-	}
-	return s.fakeSnapshots.Fetch(ctx, from, one)
-}
-
-func (s sizedSnapshots) Upload(ctx context.Context, _ string) error {
-	if s.upload == nil {
-		return nil
-	}
-	return s.upload(ctx)
-}
 
 func (w *keptCluster) snapshotStatus(name string) member.SnapshotStatus {
 	return w.named(name).agent().board.read().Snapshots

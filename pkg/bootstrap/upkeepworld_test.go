@@ -33,6 +33,7 @@ type upkept struct {
 	members          []member.Record
 	divergent        []string
 	snapshots        []member.Snapshot
+	large            *largeDatabase
 }
 
 // fakeUpkeep is the hands of upkeep. What they do is in world.did.
@@ -40,7 +41,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: fakeSnapshots{f}, Restorer: fakeRestore{f}, Disk: f}
+	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f}
 }
 
 func (f fakeUpkeep) get() upkept {

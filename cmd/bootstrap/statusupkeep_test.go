@@ -33,3 +33,11 @@ w1: upgrade to Kubernetes v1.36.8 (next, 40 s): its node is being drained
 		t.Error(diff)
 	}
 }
+
+func TestStatusWarnsOfARollback(t *testing.T) {
+	var out strings.Builder
+	writeClusterUpkeep(&out, []member.Status{{Member: member.Member{Name: "w7"}, Upkeep: member.UpkeepStatus{Ordered: "v1.36.8", State: member.UpkeepRolledBack}}})
+	if want := "WARNING: w7 rolled back the upgrade to Kubernetes v1.36.8. Upgrades and reboots are stopped"; !strings.HasPrefix(out.String(), want) {
+		t.Errorf("got %q", out.String())
+	}
+}

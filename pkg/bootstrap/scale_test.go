@@ -83,11 +83,11 @@ func (w *keptCluster) callsPerSecond(over time.Duration) float64 {
 // upkeepLoad is the calls per second between all agents of a cluster.
 type upkeepLoad struct{ idle, upgrading, rolledBack float64 }
 
-// upgradeAtScale upgrades whole agents with maxUnavailable: 5%, while 2 % of the servers are
+// upgradeAtScale upgrades whole agents with a percentage as maxUnavailable, while 2 % of the servers are
 // NotReady and 1 % of all calls take 5 s. Then it orders a version that rolls back.
-func upgradeAtScale(t *testing.T, servers int) (load upkeepLoad) {
+func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 	withWorkers(t, servers-3, func(w *keptCluster, workers []string) {
-		notReady, atOnce := max(1, servers/50), max(1, len(workers)/20)
+		notReady, atOnce := max(1, servers/50), max(1, len(workers)*percent/100)
 		for i := range notReady {
 			s := w.named(workers[i*len(workers)/notReady])
 			w.on(s.name, func(*upkept) { s.notReady = true })
@@ -95,9 +95,10 @@ func upgradeAtScale(t *testing.T, servers int) (load upkeepLoad) {
 		w.on("cp1", func(*upkept) { w.turns.allowed = atOnce })
 		w.turns.slow.Store(100)
 		pass(2 * time.Minute)
-		load.idle = w.callsPerSecond(5 * time.Minute)
+		period := time.Duration(max(servers, 300)) * time.Second // in which each NotReady server asks all others once
+		load.idle = w.callsPerSecond(period)
 
-		w.file.Spec.Upkeep = cluster.Upkeep{MaxUnavailable: "5%"}
+		w.file.Spec.Upkeep = cluster.Upkeep{MaxUnavailable: fmt.Sprint(percent, "%")}
 		before := w.turns.calls.Load()
 		w.order("v1.37.1")
 		took := w.await(2*time.Hour, servers-notReady, "upgraded", func(s *testServer) bool { return s.upkept.version == "v1.37.1" && s.upkept.turn == Turn{} })
@@ -112,7 +113,7 @@ func upgradeAtScale(t *testing.T, servers int) (load upkeepLoad) {
 		if u := w.named("cp1").agent().board.read().Upkeep; u.State != member.UpkeepRolledBack {
 			t.Fatalf("cp1 did not roll back: %+v", u)
 		}
-		load.rolledBack = w.callsPerSecond(5 * time.Minute)
+		load.rolledBack = w.callsPerSecond(period)
 		if n := w.count(func(s *testServer) bool { return s.upkept.last.To == "v1.37.2" }); n != 1 {
 			t.Errorf("%d servers tried the bad version", n)
 		}
@@ -126,7 +127,7 @@ func TestCallsGrowLinearly(t *testing.T) {
 	if os.Getenv("MUSTER_SCALE") == "" {
 		t.Skip("it takes minutes; make check-scale runs it")
 	}
-	small, large := upgradeAtScale(t, 100), upgradeAtScale(t, 1000)
+	small, large := upgradeAtScale(t, 100, 5), upgradeAtScale(t, 1000, 5)
 	if large.idle > 12*small.idle || large.upgrading > 12*small.upgrading || large.rolledBack > 12*small.rolledBack {
 		t.Errorf("calls per second grow more than twelvefold from 100 servers, %+v, to 1,000, %+v", small, large)
 	}
@@ -134,5 +135,5 @@ func TestCallsGrowLinearly(t *testing.T) {
 
 func TestUpgradeOfManyWorkers(t *testing.T) {
 	t.Parallel()
-	upgradeAtScale(t, 43)
+	upgradeAtScale(t, 15, 25)
 }

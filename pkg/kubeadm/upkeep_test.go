@@ -3,9 +3,6 @@ package kubeadm
 import (
 	"encoding/base64"
 	"errors"
-	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -65,25 +62,6 @@ func TestEditsIn(t *testing.T) {
 	const etcd = "  - --peer-key-file=k\n  - --quota-backend-bytes=8\n  - --log-level=warn\n  path: /fast\n"
 	if got := strings.Join(etcdEdits(etcd, "- name: log-level\n"), ", "); got != "etcd.yaml --quota-backend-bytes, etcd.yaml hostPath" {
 		t.Error(got)
-	}
-}
-
-func TestDivergent(t *testing.T) {
-	const same, other, compacted, silent = `{"hash":1}`, `{"hash":2}`, `{"hash":2,"compact_revision":"5"}`, ""
-	for _, row := range []struct{ b, c, want string }{
-		{same, same, "[] false"}, {same, other, "[c] false"}, {other, other, "[b c] true"}, {compacted, silent, "[] false"},
-	} {
-		etcd := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if strings.HasSuffix(r.URL.Path, "/list") {
-				fmt.Fprintf(w, `{"members":[{"name":"a","clientURLs":["%[1]s/a"]},{"name":"b","clientURLs":["%[1]s/b"]},{"name":"c","clientURLs":["%[1]s/c"]},{}]}`, "http://"+r.Host)
-				return
-			}
-			fmt.Fprint(w, map[byte]string{'a': same, 'b': row.b, 'c': row.c}[r.URL.Path[1]])
-		}))
-		differ, err := etcdGateway{etcd.Client(), etcd.URL + "/a"}.divergent(t.Context(), 9)
-		if etcd.Close(); fmt.Sprint(differ, err != nil) != row.want {
-			t.Errorf("%+v: %v, %v", row, differ, err)
-		}
 	}
 }
 

@@ -99,6 +99,10 @@ type EtcdStatus struct {
 	Revision int64       `json:"revision,omitempty"`
 	Index    uint64      `json:"index,omitempty"` // of the last entry of raft that it applied
 	Voters   []EtcdVoter `json:"voters,omitempty"`
+	// In bytes: the database file, the part of it that holds data, and the limit for the file.
+	Size      int64 `json:"size,omitempty"`
+	SizeInUse int64 `json:"sizeInUse,omitempty"`
+	Quota     int64 `json:"quota,omitempty"`
 }
 
 // EtcdVoter is a member of etcd that is no learner.

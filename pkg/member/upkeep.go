@@ -28,6 +28,7 @@ const (
 	TaskReboot   Task = "reboot"
 	TaskSnapshot Task = "snapshot"
 	TaskAgent    Task = "agent-upgrade" // its state is in AgentStatus
+	TaskDefrag   Task = "defragmentation"
 )
 
 // States of a task.
@@ -52,6 +53,8 @@ type Snapshot struct {
 	Recipients int       `json:"recipients"` // keys of operators that open it
 	// Divergent are the members of etcd whose data differed from that of the majority.
 	Divergent []string `json:"divergent,omitempty"`
+	// Compared is the revision up to which the data was compared with another member's; 0 if it was not.
+	Compared int64 `json:"compared,omitempty"`
 	// Restored is when this snapshot, or an earlier one, last passed a test restore.
 	Restored time.Time `json:"restored,omitzero"`
 	Uploaded bool      `json:"uploaded,omitempty"` // to S3, as the server that saved it knows

@@ -74,6 +74,7 @@ func kindOf(spans []Span) string {
 	for _, k := range [][2]string{
 		{member.DoingRestore, "restore"}, {string(member.Deciding), "formation"}, {string(member.Initialising), "formation"}, {string(member.TaskUpgrade), "upgrade"},
 		{member.DoingAgent, "agent-upgrade"}, {string(member.TaskReboot), "reboot"}, {string(member.TaskRenewCA), "ca-renewal"},
+		{string(member.TaskDefrag), "defragmentation"},
 		{member.DoingRejoin, "recovery"}, {string(member.Joining), "join"}, {string(member.Leaving), "leave"}, {string(member.Identity), "restart"}, {string(member.Preparing), "restart"},
 	} {
 		if slices.ContainsFunc(spans, func(s Span) bool { return s.Doing == k[0] }) {

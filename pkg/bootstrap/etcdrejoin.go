@@ -23,10 +23,9 @@ type etcdRepair struct {
 	turn    *planeTurn
 	held    func() bool // by a restore
 	suspect atomic.Bool
-	cleared atomic.Bool
 }
 
-// How often the data is compared with that of the others: whose it is, and all its keys.
+// How often the data is compared with that of the others: whose it is, and the hash of its keys.
 const (
 	etcdLookEvery    = 30 * time.Second
 	etcdCompareEvery = time.Hour
@@ -42,8 +41,8 @@ func (r *etcdRepair) watch(ctx context.Context, d election.Decree) error {
 		}
 		if !r.etcd.Lost() {
 			var err error
-			if suspect := r.suspect.Swap(false); suspect || time.Since(looked) >= etcdLookEvery {
-				deep := suspect || time.Since(compared) >= etcdCompareEvery
+			if r.suspect.Swap(false) || time.Since(looked) >= etcdLookEvery {
+				deep := time.Since(compared) >= etcdCompareEvery
 				if looked = time.Now(); deep {
 					compared = looked
 				}
@@ -69,17 +68,13 @@ func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
 	return r.etcd.Differs(ctx, r.self.Node.Private, others, deep)
 }
 
-// differsNow is asked before the Elastic IP is announced. Until one comparison has found
-// nothing, it takes what a large database needs; later it holds the address up for a moment only.
+// differsNow is asked before the Elastic IP is announced. It only checks whose data the member
+// has: the hashes change with a compaction, not with the API server's health.
 func (r *etcdRepair) differsNow(ctx context.Context) bool {
-	patience := time.Minute
-	if r.cleared.Load() {
-		patience = askEach
-	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, askEach)
 	defer cancel()
-	differs := r.connected.Load() && hasNode(r.kubeadm) && r.differs(ctx, true) != ""
-	if r.cleared.Store(!differs); differs {
+	differs := r.connected.Load() && hasNode(r.kubeadm) && r.differs(ctx, false) != ""
+	if differs {
 		r.suspect.Store(true)
 	}
 	return differs

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,8 @@ func (g etcdGateway) look(ctx context.Context) member.EtcdStatus {
 		return member.EtcdStatus{Down: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	out := member.EtcdStatus{Cluster: s.Header.Cluster, Leader: s.Leader != "" && s.Leader != "0", Revision: s.Header.Revision, Index: s.Index, Full: strings.Contains(strings.Join(s.Errors, " "), "NOSPACE")}
-	members, _ := g.list(ctx, false) // a learner lists none
+	out.Size, out.SizeInUse, out.Quota = s.DBSize, s.DBSizeInUse, max(0, cmp.Or(s.Quota, etcdDefaultQuota)) // negative: no quota
+	members, _ := g.list(ctx, false)                                                                        // a learner lists none
 	for _, m := range members {
 		if !m.IsLearner {
 			out.Voters = append(out.Voters, member.EtcdVoter{Name: m.Name, Address: peerAddress(m.PeerURLs)})
@@ -58,7 +60,7 @@ func (g etcdGateway) look(ctx context.Context) member.EtcdStatus {
 }
 
 // Differs says why this member's data is of no use beside that of the other control planes, ""
-// where that is not certain. With deep the keys are compared, which reads the whole database.
+// where that is not certain. With deep it also compares the hashes of an earlier compaction.
 func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Addr, deep bool) string {
 	if len(others) < 2 { // it takes two to outvote one
 		return ""
@@ -77,31 +79,27 @@ func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Ad
 	case mine.Cluster != cluster:
 		return fmt.Sprintf("it is of etcd cluster %s, and the others are of %s", mine.Cluster, cluster)
 	case deep:
-		answers := func(at netip.Addr) bool { return all[1+slices.Index(others, at)].Cluster != "" }
-		return e.compare(ctx, own, others, answers, mine.Revision)
+		return e.compare(ctx, own, others)
 	}
 	return ""
 }
 
-func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr, answers func(netip.Addr) bool, revision int64) string {
+func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr) string {
 	client, err := e.Kubeadm.etcdClient()
 	if err != nil {
 		return ""
 	}
 	defer client.CloseIdleConnections()
-	client.Timeout = time.Minute // it reads the whole database
-	mine, err := etcdGateway{client, etcdBase(own)}.hash(ctx, revision)
-	theirs, ok := agreedOn(others, func(at netip.Addr) (etcdHash, bool) {
-		if !answers(at) { // it would use up the time
-			return etcdHash{}, false
-		}
-		h, err := etcdGateway{client, etcdBase(at)}.hash(ctx, revision)
-		return h, err == nil && h.Compacted == mine.Compacted
-	})
-	if err != nil || !ok || mine == theirs {
+	var bases []string
+	for _, at := range others {
+		bases = append(bases, etcdBase(at))
+	}
+	mine, hashes := etcdGateway{client, etcdBase(own)}.compactionHashes(ctx, bases)
+	theirs, ok := agreedOn(hashes, func(h etcdHash) (etcdHash, bool) { return h, h.comparableTo(mine) })
+	if !ok || mine == theirs {
 		return ""
 	}
-	return fmt.Sprintf("its keys at revision %d are not those of the others", revision)
+	return fmt.Sprintf("its keys at revision %d are not those of the others", mine.Revision)
 }
 
 // agreedOn is what so many of the others say that they are a majority without this member.
@@ -149,28 +147,42 @@ func (k *Kubeadm) etcdDamage() string {
 	return ""
 }
 
+// Limits of Changed. etcd loads the values of a page even if it returns only keys.
+const (
+	changedTimeout   = 20 * time.Second // the count is advice, and must not hold up a restore
+	changedPageBytes = 16 << 20
+	changedFirstPage = 10
+	changedLongPage  = 5000
+)
+
 // Changed counts the objects that this member has of later revisions, but for those that change
-// all the time. It needs no leader.
+// all the time. It needs no leader. The agent filters: with min_mod_revision etcd would ignore
+// the limit, and load the whole keyspace for every page.
 func (e EtcdData) Changed(ctx context.Context, since int64) (n int, err error) {
-	g, err := e.Kubeadm.etcdGateway()
+	ctx, cancel := context.WithTimeout(ctx, changedTimeout)
+	defer cancel()
+	g, s, err := e.status(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer g.client.CloseIdleConnections()
-	for from := []byte("/registry/"); ; {
-		var page struct {
-			KVs  []struct{ Key []byte }
-			More bool
+	var keys int64
+	for from, limit := []byte("/registry/"), int64(changedFirstPage); ; {
+		var page etcdRange
+		if err := g.ask(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": limit}, &page); err != nil {
+			return 0, err
 		}
-		err := g.ask(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": 2000, "min_mod_revision": since + 1}, &page)
 		for _, kv := range page.KVs {
+			from = slices.Concat(kv.Key, []byte{0})
 			kind, _, _ := strings.Cut(strings.TrimPrefix(string(kv.Key), "/registry/"), "/")
-			if from = slices.Concat(kv.Key, []byte{0}); kind != "events" && kind != "leases" && kind != "masterleases" {
+			if kv.Modified > since && kind != "events" && kind != "leases" && kind != "masterleases" {
 				n++
 			}
 		}
-		if err != nil || !page.More {
-			return n, err
+		if !page.More {
+			return n, nil
 		}
+		keys = max(keys, page.Count)
+		limit = min(max(changedPageBytes*keys/max(s.DBSizeInUse, 1), changedFirstPage), changedLongPage)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
@@ -28,7 +28,12 @@ type etcdStatus struct {
 	Errors          []string
 	Index           uint64 `json:"raftAppliedIndex,string"`
 	DBSize          int64  `json:"dbSize,string"`
+	DBSizeInUse     int64  `json:"dbSizeInUse,string"`
+	Quota           int64  `json:"dbSizeQuota,string"`
 }
+
+// etcdDefaultQuota applies without --quota-backend-bytes.
+const etcdDefaultQuota = 2 << 30
 
 func (e EtcdData) status(ctx context.Context) (g etcdGateway, s etcdStatus, err error) {
 	if g, err = e.Kubeadm.etcdGateway(); err != nil {
@@ -53,56 +58,76 @@ func (e EtcdData) Describe(ctx context.Context) (member.Snapshot, error) {
 	}
 	defer g.client.CloseIdleConnections()
 	one := member.Snapshot{Revision: s.Header.Revision, Etcd: s.Version, Kubernetes: e.Kubeadm.apiServerVersion(), Size: s.DBSize}
-	one.Divergent, err = g.divergent(ctx, s.Header.Revision)
+	one.Compared, one.Divergent, err = g.divergent(ctx, s.Header.Member)
 	return one, err
 }
 
-// etcdHash is of a member's keys from its last compaction to a revision.
-type etcdHash struct {
-	Hash      uint32
-	Compacted string `json:"compact_revision"`
-}
-
-func (g etcdGateway) hash(ctx context.Context, revision int64) (h etcdHash, err error) {
-	err = g.ask(ctx, "/v3/maintenance/hashkv", map[string]string{"revision": strconv.FormatInt(revision, 10)}, &h)
-	return h, err
-}
-
-// divergent names the members whose data differs from this one's, which must be that of most.
-// Those that do not answer, lag, or have compacted elsewhere say nothing.
-func (g etcdGateway) divergent(ctx context.Context, revision int64) (differ []string, err error) {
-	own, err := g.hash(ctx, revision)
-	if err != nil {
-		return nil, err
-	}
-	members, err := g.list(ctx, false)
-	agree := 0
+// divergent names the members whose data differs from this one's up to a revision, which is 0
+// if none could be compared. The only error is that most of the compared members differ.
+func (g etcdGateway) divergent(ctx context.Context, self string) (revision int64, differ []string, err error) {
+	members, _ := g.list(ctx, false) // without the list, the snapshot is saved uncompared
+	var names, bases []string
 	for _, m := range members {
-		if len(m.ClientURLs) == 0 {
+		if m.ID != self && len(m.ClientURLs) > 0 {
+			names, bases = append(names, m.Name), append(bases, m.ClientURLs[0])
+		}
+	}
+	own, hashes := g.compactionHashes(ctx, bases)
+	agree := 1 // this member
+	for i, h := range hashes {
+		if !h.comparableTo(own) {
 			continue
 		}
-		switch h, err := (etcdGateway{g.client, m.ClientURLs[0]}).hash(ctx, revision); {
-		case err != nil || h.Compacted != own.Compacted:
-		case h == own:
+		if revision = own.Revision; h == own {
 			agree++
-		default:
-			differ = append(differ, m.Name)
+		} else {
+			differ = append(differ, names[i])
 		}
 	}
 	if len(differ) > agree {
 		err = fmt.Errorf("the data of this server's etcd differs from that of %s at revision %d: docs/runbook.md, \"etcd has lost its data\"", strings.Join(differ, ", "), revision)
 	}
-	return differ, err
+	return revision, differ, err
 }
+
+// etcdFile keeps a defragmentation from running during a snapshot stream. It would wait for the
+// end of the stream while it holds the locks that every read and write needs.
+var etcdFile = make(chan struct{}, 1)
+
+func lockEtcdFile(ctx context.Context) (unlock func(), err error) {
+	select {
+	case etcdFile <- struct{}{}:
+		return func() { <-etcdFile }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting for an etcd snapshot or defragmentation to end: %w", ctx.Err())
+	}
+}
+
+// streamStall is how long a snapshot stream may deliver nothing. Its total time has no limit
+// here, because that depends on the size of the database.
+const streamStall = time.Minute
 
 // Stream implements snapshot.Etcd.
 func (e EtcdData) Stream(ctx context.Context, to io.Writer) error {
+	return e.stream(ctx, to, streamStall)
+}
+
+func (e EtcdData) stream(ctx context.Context, to io.Writer, stall time.Duration) error {
+	unlock, err := lockEtcdFile(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	g, err := e.Kubeadm.etcdGateway()
 	if err != nil {
 		return err
 	}
 	defer g.client.CloseIdleConnections()
-	g.client.Timeout = 0 // gigabytes; ctx bounds it
+	g.client.Timeout = 0
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watchdog := time.AfterFunc(stall, func() { cancel(fmt.Errorf("no data arrived for %s", stall)) })
+	defer watchdog.Stop()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, g.base+"/v3/maintenance/snapshot", strings.NewReader("{}"))
 	if err != nil {
 		return err
@@ -121,6 +146,8 @@ func (e EtcdData) Stream(ctx context.Context, to io.Writer) error {
 			Error  struct{ Message string }
 		}
 		switch err := pieces.Decode(&piece); {
+		case ctx.Err() != nil:
+			return fmt.Errorf("reading etcd's snapshot: %w", context.Cause(ctx))
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
@@ -128,9 +155,11 @@ func (e EtcdData) Stream(ctx context.Context, to io.Writer) error {
 		case piece.Error.Message != "":
 			return fmt.Errorf("etcd ended its snapshot: %s", piece.Error.Message)
 		}
+		watchdog.Stop() // a slow disk is not a silent etcd
 		if _, err := to.Write(piece.Result.Blob); err != nil {
 			return err
 		}
+		watchdog.Reset(stall)
 	}
 }
 

@@ -62,7 +62,7 @@ func (c *coordinator) interval() time.Duration {
 
 // answer decides a member's request, and enters a claim that it grants into the ledger.
 func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnRequest) (v agent.TurnReply, err error) {
-	if !slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskAgent}, r.Task) {
+	if !slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskAgent, member.TaskDefrag}, r.Task) {
 		return v, fmt.Errorf("%w: the task %q is not known here", agent.ErrRefused, shortened(string(r.Task), 40))
 	}
 	r.Target = shortened(r.Target, 64)

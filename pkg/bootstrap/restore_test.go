@@ -46,9 +46,12 @@ func (f fakeRestore) Rebuild(context.Context, plan.Node, election.Life) error {
 
 func (f fakeUpkeep) FullDisk() string { return "" }
 func (f fakeUpkeep) Ask(_ context.Context, at ...netip.Addr) []member.EtcdStatus {
-	return make([]member.EtcdStatus, len(at))
+	return slices.Repeat([]member.EtcdStatus{f.s.database.status()}, len(at))
 }
-func (f fakeUpkeep) Differs(context.Context, netip.Addr, []netip.Addr, bool) string {
+func (f fakeUpkeep) Differs(_ context.Context, _ netip.Addr, _ []netip.Addr, deep bool) string {
+	if deep {
+		f.s.database.with(func() { f.s.database.hashes++ })
+	}
 	return f.get().differs
 }
 

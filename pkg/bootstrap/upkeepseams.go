@@ -21,6 +21,8 @@ type Upkeep struct {
 	Snapshots Snapshots
 	Restorer  Restorer
 	Disk      DiskSpace // nil is never full
+
+	Defragmenter Defragmenter
 }
 
 // DiskSpace knows the file systems of this server.
@@ -87,7 +89,7 @@ type EtcdData interface {
 	Leads(ctx context.Context) bool
 	// Ask is what the members at some addresses say of themselves.
 	Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus
-	// Differs says why its data is certainly not that of the others; deep compares all keys.
+	// Differs says why its data is certainly not that of the others; deep also compares hashes.
 	Differs(ctx context.Context, own netip.Addr, others []netip.Addr, deep bool) string
 	// Lost says that its data is gone. Hold keeps it from starting then, and Rejoin, called
 	// until it succeeds, makes it a new member.

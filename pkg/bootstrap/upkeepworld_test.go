@@ -41,7 +41,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f}
+	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Defragmenter: &s.database}
 }
 
 func (f fakeUpkeep) get() upkept {

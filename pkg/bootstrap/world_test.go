@@ -54,6 +54,8 @@ type world struct {
 
 // testServer is one server with its disk.
 type testServer struct {
+	database fakeDatabase
+
 	world   *world
 	heard   chan struct{} // a change of gossip, until it is read
 	inst    string

@@ -30,6 +30,8 @@ func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.H
 		Snapshots: saved,
 		Restorer:  newRestorer(k),
 		Disk:      system{},
+
+		Defragmenter: kubeadm.EtcdDefragmenter{Kubeadm: k, Containers: certificates.Containers},
 	}
 }
 

@@ -1,0 +1,126 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+func (w *keptCluster) fragment(broken error, names ...string) {
+	for _, name := range names {
+		d := &w.named(name).database
+		d.with(func() { d.size, d.inUse, d.broken = 2<<30, 1<<30, broken })
+	}
+}
+
+// defragmenting counts the members that do so now, and all attempts.
+func (w *keptCluster) defragmenting() (now, attempts int) {
+	for _, name := range []string{"cp1", "cp2", "cp3"} {
+		d := &w.named(name).database
+		d.with(func() {
+			if attempts += d.attempts; time.Now().Before(d.until) {
+				now++
+			}
+		})
+	}
+	return now, attempts
+}
+
+func TestDefragInTurns(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		w.fragment(nil, "cp1", "cp2", "cp3")
+		restarted := false
+		for range 15 * 12 {
+			pass(5 * time.Second)
+			now, _ := w.defragmenting()
+			if now > 1 {
+				t.Fatalf("%d members defragment at once", now)
+			}
+			if now == 1 && !restarted {
+				restarted = true
+				w.says(0, "cp1", "defragmentation running: defragmenting etcd to free 1024 MiB; cordoned: false")
+				w.powerOff("cp1") // for the fake database, only the agent
+				w.boot("cp1")
+			}
+		}
+		if now, attempts := w.defragmenting(); now != 0 || attempts != 3 {
+			t.Errorf("%d attempts, %d still running; want one for each member", attempts, now)
+		}
+		w.says(0, "cp1", atRest)
+
+		// A failure ends the turn, and neither it nor new free space starts a loop.
+		w.fragment(errors.New("no space left on device"), "cp1", "cp2")
+		w.says(5*time.Minute, "cp1", atRest)
+		if _, attempts := w.defragmenting(); attempts != 4 { // only cp1's agent has forgotten its last one
+			t.Errorf("%d attempts, want 4", attempts)
+		}
+	})
+}
+
+type oneDatabase struct {
+	EtcdData
+	*fakeDatabase
+}
+
+func (o oneDatabase) Ask(context.Context, ...netip.Addr) []member.EtcdStatus {
+	return []member.EtcdStatus{o.status()}
+}
+
+func TestDefragSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &fakeDatabase{size: 2 << 30, inUse: 800 << 20}
+		d := &defrag{session: &session{}, etcd: oneDatabase{fakeDatabase: db}}
+		for range 2 { // a member that misses an answer needs no less
+			if path, bytes := d.space(t.Context()); path != layout.EtcdData || bytes != 900<<20 {
+				t.Errorf("got %d MiB in %s", bytes>>20, path)
+			}
+			db.until = time.Now().Add(time.Minute)
+		}
+	})
+}
+
+func TestDefragWanted(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		inUse          int64 // MiB of 2048
+		voters, planes int
+		full, want     bool
+	}{
+		{"three members", 1024, 3, 3, false, true},
+		{"little to free", 1600, 3, 3, false, false},
+		{"NOSPACE", 1024, 3, 3, true, false},
+		{"two of three", 10, 2, 3, false, false},
+		{"one of three", 10, 1, 3, false, false},
+		{"a learner, which lists no voters", 10, 0, 3, false, false},
+		{"the only one, quickly", 64, 1, 1, false, true},
+		{"the only one, for long", 65, 1, 1, false, false},
+	} {
+		s := member.EtcdStatus{Size: 2048 << 20, SizeInUse: c.inUse << 20, Full: c.full, Voters: make([]member.EtcdVoter, c.voters)}
+		if got := defragWanted(s, c.planes); got != c.want {
+			t.Errorf("%s: got %t", c.name, got)
+		}
+	}
+}
+
+func TestHealthChangeComparesNoHashes(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		cp1 := w.named("cp1")
+		for range 5 {
+			for _, healthy := range []bool{false, true} {
+				cp1.health <- healthy
+				pass(5 * time.Second)
+			}
+		}
+		cp1.database.with(func() {
+			if cp1.database.hashes != 1 {
+				t.Errorf("%d comparisons, want only the first of the hourly ones", cp1.database.hashes)
+			}
+		})
+	})
+}

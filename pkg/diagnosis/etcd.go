@@ -1,11 +1,13 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/etcdsize"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -33,6 +35,26 @@ func (d *diagnosis) controlPlane(planes, silent []member.Status) {
 	if !d.down {
 		d.leaderless(planes)
 	}
+}
+
+// EtcdNearQuota is the kind of the warning before EtcdFull.
+const EtcdNearQuota Kind = "etcd-near-quota"
+
+// quota warns before etcd is full. It comes last and names no server, so that it hides no other cause.
+func (d *diagnosis) quota(planes []member.Status) {
+	near := where(planes, func(s member.Status) bool { return etcdsize.NearQuota(etcdOf(s).Size, etcdOf(s).Quota) })
+	if len(near) == 0 || slices.ContainsFunc(planes, func(s member.Status) bool { return etcdOf(s).Full }) {
+		return
+	}
+	percent := func(s member.Status) int64 { return 100 * etcdOf(s).Size / etcdOf(s).Quota }
+	fullest := slices.MaxFunc(near, func(a, b member.Status) int { return cmp.Compare(percent(a), percent(b)) })
+	e := etcdOf(fullest)
+	remedy := "Delete objects or raise the quota"
+	if !etcdsize.NearQuota(e.SizeInUse, e.Quota) {
+		remedy = "Defragment it, unless upkeep is about to"
+	}
+	d.add(EtcdNearQuota, nil, fmt.Sprintf(`%s: etcd's database is at %d %% of its quota (%d of %d MiB, %d MiB in use). At 100 %% Kubernetes accepts no changes. %s: see docs/runbook.md, "etcd is full".`,
+		fullest.Name, percent(fullest), e.Size>>20, e.Quota>>20, e.SizeInUse>>20, remedy))
 }
 
 // leaderless is for members that run and do not hear each other. An election takes a second or

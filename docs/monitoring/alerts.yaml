@@ -25,6 +25,11 @@ groups:
         expr: time() - muster_upkeep_state_timestamp_seconds{state="running"} > 2 * 3600
         labels: {severity: warning}
         annotations: {summary: "The {{ $labels.task }} of {{ $labels.instance }} has been running for two hours. Run bootstrap status."}
+      - alert: MusterEtcdNearQuota
+        expr: muster_etcd_size_bytes / (muster_etcd_quota_bytes > 0) >= 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "etcd on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota, and refuses writes at 100%. Run bootstrap status."}
       - alert: MusterRouterDown
         expr: max by (job, router) (muster_bgp_session_up) == 0
         for: 2m

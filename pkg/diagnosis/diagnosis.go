@@ -93,6 +93,7 @@ func Of(servers []member.Status, listed bool) []Cause {
 		d.checks(servers, "endpoint")
 	}
 	d.rest(servers)
+	d.quota(planes)
 	return d.causes
 }
 

@@ -132,6 +132,11 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	write("snapshot_timestamp_seconds", "When the newest snapshot on this server was saved.", moment(s.Snapshots.Newest.Time))
 	write("drain_blocked_timestamp_seconds", "When a blocked drain of this node last made progress. Absent if no drain is blocked.", moment(s.Drain.Since))
 	write("snapshot_upload_failing", "Whether this server's uploads of snapshots to S3 are failing.", one(is(!s.Snapshots.UploadFailingSince.IsZero())))
+	if h := s.Health; h != nil && h.Etcd != nil && h.Etcd.Size > 0 {
+		write("etcd_size_bytes", "Size of the database file of this server's etcd member.", one(h.Etcd.Size))
+		write("etcd_size_in_use_bytes", "The part of that file that holds data.", one(h.Etcd.SizeInUse))
+		write("etcd_quota_bytes", "The size at which etcd refuses writes; 0 without a quota.", one(h.Etcd.Quota))
+	}
 	write("check_failing", "Checks of this server that fail.", failing)
 	write("problem", "Causes in the diagnosis, while something seems wrong from this server.", problems)
 	write("repairs_total", "Times that the agent has set what was missing, the first time included.", counted["repairs"])

@@ -31,6 +31,7 @@ func example() string {
 	s.Health, s.Certificates.End, s.Snapshots.Newest.Time = &member.Health{Failed: []member.Check{{Name: "kubelet"}}}, day.AddDate(1, 0, 0), day
 	s.Drain.Since = day
 	s.Snapshots.UploadFailingSince = day
+	s.Health.Etcd = &member.EtcdStatus{Size: 900 << 20, SizeInUse: 600 << 20, Quota: 2 << 30}
 	return Text(s, []string{"kubelet"}, counts)
 }
 

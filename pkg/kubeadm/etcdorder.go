@@ -11,8 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/internal/etcdsize"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -42,7 +44,9 @@ func (o EtcdOrder) Do(ctx context.Context, root string, etcdutl Etcdutl, flush f
 	if !exists(aside) {
 		err := errors.Join(os.RemoveAll(restored), os.MkdirAll(current, 0o700))
 		if err == nil && o.Database != "" {
-			err = o.restore(ctx, etcdutl)
+			limited, cancel := context.WithTimeout(ctx, restoreTimeout(filepath.Join(root, o.Database)))
+			defer cancel()
+			err = o.restore(limited, etcdutl)
 		}
 		if err = cmp.Or(err, flush(dir)); err != nil {
 			return err
@@ -55,6 +59,15 @@ func (o EtcdOrder) Do(ctx context.Context, root string, etcdutl Etcdutl, flush f
 		return err
 	}
 	return errors.Join(os.RemoveAll(restored), flush(dir))
+}
+
+// restoreTimeout includes the pull of etcd's image. etcdutl reports a missing database.
+func restoreTimeout(database string) time.Duration {
+	var size int64
+	if info, err := os.Stat(database); err == nil {
+		size = info.Size()
+	}
+	return etcdsize.Timeout(30*time.Minute, size)
 }
 
 // restore makes a cluster of one. The token gives it new ids, which old members refuse. With

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/base64"
 	"fmt"
 	"strconv"
 	"strings"
@@ -122,6 +123,13 @@ func TestEtcdFaults(t *testing.T) {
 			_, err := s.Exec(c.ctx, "sh", "-c", "kubectl get configmap marker -o yaml | grep Xs-it-was-written")
 			return err
 		})
+		// Two compactions, without the ten minutes that the API servers take.
+		revision := c.etcdHeader(s)["revision"]
+		askEtcd(t, c, s, &struct{}{}, "kv/put", fmt.Sprintf(`{"key": %q, "value": %q}`,
+			base64.StdEncoding.EncodeToString([]byte("compact_rev_key")), base64.StdEncoding.EncodeToString([]byte(revision))))
+		for _, to := range []string{revision, c.etcdHeader(s)["revision"]} {
+			askEtcd(t, c, s, &struct{}{}, "kv/compaction", `{"physical": true, "revision": "`+to+`"}`)
+		}
 		c.sh(s, "systemctl restart muster")
 		c.eventually(time.Minute, "the agent to compare", func() error {
 			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'are not those of the others'")

@@ -1,0 +1,99 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Window is a time of day on some days of the week.
+type Window struct {
+	// Days are those on which it begins: mon, tue, wed, thu, fri, sat, sun. Default: all.
+	Days []string `yaml:"days,omitempty" example:"[sat, sun]"`
+	// From is when it begins, as HH:MM in quotes.
+	From string `yaml:"from" required:"true" example:"\"02:00\""`
+	// To is when it ends. Unless that is after from, it is on the next day: "00:00" to "00:00" is
+	// a whole day.
+	To string `yaml:"to" required:"true" example:"\"05:00\""`
+	// Zone is the time zone, as in the tz database. Default: UTC.
+	Zone string `yaml:"zone,omitempty" example:"Europe/Berlin"`
+}
+
+var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"} // as time.Weekday counts
+
+// Opens says whether upgrades and reboots may begin now, and if not, when they may. The error
+// is that of a time zone that this server does not know.
+func (u Upkeep) Opens(now time.Time) (open bool, next time.Time, err error) {
+	if len(u.Window) == 0 {
+		return true, now, nil
+	}
+	for _, w := range u.Window {
+		begins, ends, err := w.next(now)
+		if err != nil {
+			return false, next, err
+		}
+		if !now.Before(begins) && now.Before(ends) {
+			return true, now, nil
+		}
+		if next.IsZero() || begins.Before(next) {
+			next = begins
+		}
+	}
+	return false, next, nil
+}
+
+// next is the window that is open, else the one that opens next.
+func (w Window) next(now time.Time) (begins, ends time.Time, err error) {
+	zone, err := time.LoadLocation(cmp.Or(w.Zone, "UTC"))
+	if err != nil {
+		return begins, ends, fmt.Errorf("the time zone %q is not known here: install tzdata, or use UTC", w.Zone)
+	}
+	from, err := time.Parse(timeOfDay, w.From)
+	if err != nil {
+		return begins, ends, fmt.Errorf("the window begins at %q, expected a time such as 02:00", w.From)
+	}
+	to, err := time.Parse(timeOfDay, w.To)
+	if err != nil {
+		return begins, ends, fmt.Errorf("the window ends at %q, expected a time such as 05:00", w.To)
+	}
+	over := 0
+	if !from.Before(to) {
+		over = 1
+	}
+	local := now.In(zone)
+	for day := -1; day <= 7; day++ { // yesterday's may still be open
+		at := func(t time.Time, day int) time.Time {
+			return time.Date(local.Year(), local.Month(), local.Day()+day, t.Hour(), t.Minute(), 0, 0, zone)
+		}
+		begins, ends = at(from, day), at(to, day+over)
+		noon := time.Date(local.Year(), local.Month(), local.Day()+day, 12, 0, 0, 0, zone)
+		if now.Before(ends) && (len(w.Days) == 0 || slices.Contains(w.Days, weekdays[noon.Weekday()])) {
+			break
+		}
+	}
+	return begins, ends, nil
+}
+
+const timeOfDay = "15:04"
+
+func (v *validator) windows() {
+	const at = "spec.upkeep.window"
+	for i, w := range v.Spec.Upkeep.Window {
+		p := index(at, i)
+		for j, day := range w.Days {
+			if !slices.Contains(weekdays, day) {
+				v.errorf(index(p+".days", j), "allowed: mon, tue, wed, thu, fri, sat, sun", "%q is not a day", abbreviate(day))
+			}
+		}
+		v.distinct(p+".days", w.Days)
+		for key, text := range map[string]string{"from": w.From, "to": w.To} {
+			if _, err := time.Parse(timeOfDay, text); err != nil && text != "" {
+				v.errorf(p+"."+key, `for example "02:00"; midnight is "00:00"`, "%q is not a time of day", abbreviate(text))
+			}
+		}
+		if _, err := time.LoadLocation(w.Zone); err != nil || w.Zone == "Local" {
+			v.errorf(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a time zone", abbreviate(w.Zone))
+		}
+	}
+}

@@ -29,50 +29,67 @@ func (u Upkeep) Opens(now time.Time) (open bool, next time.Time, err error) {
 		return true, now, nil
 	}
 	for _, w := range u.Window {
-		begins, ends, err := w.next(now)
+		opens, err := w.next(now)
 		if err != nil {
 			return false, next, err
 		}
-		if !now.Before(begins) && now.Before(ends) {
+		if !opens.After(now) {
 			return true, now, nil
 		}
-		if next.IsZero() || begins.Before(next) {
-			next = begins
+		if next.IsZero() || opens.Before(next) {
+			next = opens
 		}
 	}
 	return false, next, nil
 }
 
-// next is the window that is open, else the one that opens next.
-func (w Window) next(now time.Time) (begins, ends time.Time, err error) {
+// next returns the first instant from now on at which the zone's clocks show a time in the window.
+//
+// time.Date picks either offset for a time that a daylight-saving change skips or repeats, so
+// each period with a constant offset is searched separately.
+func (w Window) next(now time.Time) (time.Time, error) {
 	zone, err := time.LoadLocation(cmp.Or(w.Zone, "UTC"))
 	if err != nil {
-		return begins, ends, fmt.Errorf("the time zone %q is not known here: install tzdata, or use UTC", w.Zone)
+		return time.Time{}, fmt.Errorf("the time zone %q is not known here: install tzdata, or use UTC", w.Zone)
 	}
 	from, err := time.Parse(timeOfDay, w.From)
 	if err != nil {
-		return begins, ends, fmt.Errorf("the window begins at %q, expected a time such as 02:00", w.From)
+		return time.Time{}, fmt.Errorf("the window begins at %q, expected a time such as 02:00", w.From)
 	}
 	to, err := time.Parse(timeOfDay, w.To)
 	if err != nil {
-		return begins, ends, fmt.Errorf("the window ends at %q, expected a time such as 05:00", w.To)
+		return time.Time{}, fmt.Errorf("the window ends at %q, expected a time such as 05:00", w.To)
 	}
-	over := 0
-	if !from.Before(to) {
-		over = 1
+	length := to.Sub(from)
+	if length <= 0 {
+		length += 24 * time.Hour
 	}
-	local := now.In(zone)
-	for day := -1; day <= 7; day++ { // yesterday's may still be open
-		at := func(t time.Time, day int) time.Time {
-			return time.Date(local.Year(), local.Month(), local.Day()+day, t.Hour(), t.Minute(), 0, 0, zone)
+	for at := now.In(zone); ; {
+		opens := w.nextAtOffset(at.In(time.FixedZone(at.Zone())), from, length)
+		_, change := at.ZoneBounds()
+		if !change.IsZero() && !change.After(at) { // ZoneBounds ends a leap year one day early
+			change = at.Add(24 * time.Hour)
 		}
-		begins, ends = at(from, day), at(to, day+over)
-		noon := time.Date(local.Year(), local.Month(), local.Day()+day, 12, 0, 0, 0, zone)
-		if now.Before(ends) && (len(w.Days) == 0 || slices.Contains(w.Days, weekdays[noon.Weekday()])) {
+		if change.IsZero() || opens.Before(change) {
+			return opens.In(zone), nil
+		}
+		at = change
+	}
+}
+
+// nextAtOffset is next for a time in a zone whose offset never changes.
+func (w Window) nextAtOffset(now, from time.Time, length time.Duration) time.Time {
+	var begins time.Time
+	for day := -1; day <= 7; day++ { // yesterday's may still be open
+		begins = time.Date(now.Year(), now.Month(), now.Day()+day, from.Hour(), from.Minute(), 0, 0, now.Location())
+		if now.Before(begins.Add(length)) && (len(w.Days) == 0 || slices.Contains(w.Days, weekdays[begins.Weekday()])) {
 			break
 		}
 	}
-	return begins, ends, nil
+	if begins.Before(now) {
+		return now
+	}
+	return begins
 }
 
 const timeOfDay = "15:04"

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -41,7 +40,7 @@ type Upgrades struct {
 
 // Times of an upgrade.
 const (
-	planeDeadline   = 5 * time.Minute // for API server and etcd to be healthy; kubeadm gives each component as long
+	planeDeadline   = 5 * time.Minute // for API server and a small etcd to be healthy; see planeTimeout
 	kubeletDeadline = 3 * time.Minute // within which the new kubelet has to be Ready
 	kubeletSteady   = time.Minute     // for which it has to stay so, longer than Kubernetes needs to miss one
 	upgradeTries    = 3               // of kubeadm, where it failed before it touched a component
@@ -113,12 +112,8 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 	switch f.Stage {
 	case plan.UpgradeKubeadm:
 		next = plan.UpgradeKubelet
-		if err = u.runKubeadm(ctx, n, f); err == nil || u.serves(ctx, f.To) {
-			for _, path := range manifests() { // the new ones have proved good
-				delete(f.Former, path)
-			}
-		}
-		again = err != nil && !errors.As(err, new(planeDown)) && !strings.Contains(err.Error(), componentFailed) && f.Tries+1 < upgradeTries
+		err = u.kubeadmStage(ctx, n, f)
+		again = !errors.As(err, new(fatal)) && f.Tries+1 < upgradeTries
 	case plan.UpgradeKubelet:
 		next, err = plan.UpgradeFinish, u.tryKubelet(ctx, n, f)
 	case plan.UpgradeFinish:
@@ -150,12 +145,37 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 	return u.write(*f)
 }
 
-// serves says whether the new control plane runs here and in kubeadm's configuration. When
-// kubeadm fails after that, at the add-ons, the former API server may not read what this one wrote.
-func (u *Upgrades) serves(ctx context.Context, version string) bool {
+// kubeadmStage runs kubeadm, and drops the former manifests from the way back once the new
+// control plane serves. When kubeadm fails after that, at the add-ons, the former API server may
+// not read what the new one wrote.
+func (u *Upgrades) kubeadmStage(ctx context.Context, n plan.Node, f *upgradeFile) error {
+	err := u.runKubeadm(ctx, n, f)
+	if err != nil {
+		switch serves, unknown := u.serves(ctx, f.To); {
+		case busy(unknown) && !errors.As(err, new(fatal)):
+			return hindered{errors.Join(err, unknown)}
+		case !serves:
+			return err
+		}
+	}
+	for _, path := range manifests() {
+		delete(f.Former, path)
+	}
+	return err
+}
+
+// serves reports whether the new control plane runs here and in kubeadm's configuration.
+func (u *Upgrades) serves(ctx context.Context, version string) (bool, error) {
+	if u.apiServerVersion() != version {
+		return false, nil
+	}
+	stored, err := u.clusterVersion(ctx)
+	if err != nil || stored != version {
+		return false, err
+	}
 	healthy, _ := u.looks()
-	stored, _ := u.clusterVersion(ctx) // none without an API server
-	return stored == version && u.apiServerVersion() == version && healthy(ctx) == nil
+	err = healthy(ctx)
+	return err == nil, err
 }
 
 // reason is an error in one line: of what kubeadm logged, the one that says why it ended.
@@ -176,7 +196,7 @@ func (u *Upgrades) runKubeadm(ctx context.Context, n plan.Node, f *upgradeFile) 
 	}
 	if !underway {
 		// A power loss may have come between two manifests, or before one was written back.
-		if err := errors.Join(removeTorn(u.Root), u.layMissing(ctx, f)); err != nil {
+		if err := errors.Join(u.removeEtcdCopies(), removeTorn(u.Root), u.layMissing(ctx, f)); err != nil {
 			return err
 		}
 		if err := u.planeStands(ctx); err != nil {
@@ -191,12 +211,26 @@ func (u *Upgrades) runKubeadm(ctx context.Context, n plan.Node, f *upgradeFile) 
 		}
 	}
 	if err := u.Units.Start(ctx, layout.UnitKubeadmUpgrade); err != nil {
-		return err
+		return u.kubeadmFailed(ctx, f, err)
 	}
 	if err := u.Flush(u.path(layout.Kubernetes), u.path(layout.KubeletData)); err != nil {
 		return err
 	}
 	return u.planeStands(ctx)
+}
+
+// kubeadmFailed classifies a failed run of kubeadm as fatal, as hindered, or as one of upgradeTries.
+func (u *Upgrades) kubeadmFailed(ctx context.Context, f *upgradeFile, err error) error {
+	switch {
+	case ctx.Err() != nil: // kubeadm is still running
+		return err
+	case strings.Contains(err.Error(), componentFailed) || u.etcdFailed(ctx, f.To, err):
+		// A copy may have filled the disk, and the rollback has to be recorded there.
+		return fatal{errors.Join(err, u.removeEtcdCopies())}
+	case says(err, throttledTexts...), says(err, slowTexts...) && u.Now().Sub(f.Since) < u.busyTimeout():
+		return hindered{fmt.Errorf("the API server is overloaded, so kubeadm will run again: %s", reason(err))}
+	}
+	return err
 }
 
 func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) error {
@@ -217,28 +251,6 @@ func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) 
 	return u.put(layout.UpgradeConfig, config, 0o600)
 }
 
-// etcdChanges says whether a version brings another etcd than the one that runs here.
-func (u *Upgrades) etcdChanges(ctx context.Context, version string) (bool, error) {
-	image, err := u.imageIn(etcdManifest)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil // a worker
-	}
-	if err != nil {
-		return false, fmt.Errorf("asking which etcd runs: %w", err)
-	}
-	out, err := u.Run(ctx, filepath.Join(layout.Versions, version, "kubeadm"), "config", "images", "list", "--kubernetes-version", version)
-	if err != nil {
-		return false, fmt.Errorf("asking kubeadm %s which etcd it brings: %w", version, err)
-	}
-	for _, name := range strings.Fields(string(out)) {
-		if tag, found := tagOf(name, "etcd"); found {
-			running, _ := tagOf(image, "etcd")
-			return tag != running, nil
-		}
-	}
-	return false, fmt.Errorf("kubeadm %s names no image of etcd", version)
-}
-
 // tagOf is the tag of an image, if that is its name.
 func tagOf(image, name string) (string, bool) {
 	_, tag, found := strings.Cut(image[strings.LastIndex(image, "/")+1:], name+":")
@@ -253,10 +265,12 @@ func (u *Upgrades) planeStands(ctx context.Context) error {
 		return nil
 	}
 	healthy, members := u.looks()
-	own, cancel := context.WithTimeoutCause(ctx, planeDeadline, fmt.Errorf("not within %s", planeDeadline))
-	defer cancel()
-	if err := awaitSteady(own, 0, healthy); err != nil {
-		return planeDown{fmt.Errorf("the API server of this server is not healthy: %w", err)}
+	err := trial{check: healthy, inconclusive: busy, within: u.planeTimeout(), patience: u.busyTimeout()}.run(ctx)
+	if errors.As(err, new(hindered)) {
+		return err
+	}
+	if err != nil {
+		return fatal{fmt.Errorf("the API server of this server is not healthy: %w", err)}
 	}
 	all, err := members(ctx)
 	if err != nil {
@@ -293,50 +307,17 @@ func (u *Upgrades) guardEtcd(ctx context.Context) error {
 	if changed, err := u.joinsOnly(); err != nil || !changed {
 		return err
 	}
-	restart, cancel := context.WithTimeout(ctx, planeDeadline)
+	restart, cancel := context.WithTimeout(ctx, u.planeTimeout())
 	defer cancel()
 	return cmp.Or(awaitAnother(restart, u.Containers, "etcd", was), u.planeStands(ctx))
 }
 
-// hindered is what does not speak against the version, and planeDown what does at once.
+// A hindered upgrade waits, because the error says nothing about the new version. After a fatal
+// error it is rolled back without another try.
 type (
-	hindered  struct{ error }
-	planeDown struct{ error }
+	hindered struct{ error }
+	fatal    struct{ error }
 )
-
-// awaitSteady returns when look found nothing wrong for as long as steady. Its error says
-// what was wrong last.
-func awaitSteady(ctx context.Context, steady time.Duration, look func(context.Context) error) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	var since time.Time
-	last := errors.New("it was not steady")
-	for {
-		one, cancel := context.WithTimeout(ctx, lookPatience)
-		err := look(one)
-		cancel()
-		switch {
-		case err != nil:
-			since = time.Time{}
-			if ctx.Err() == nil {
-				last = err
-			}
-		case since.IsZero():
-			since = time.Now()
-		}
-		if err == nil && time.Since(since) >= steady {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("%w: %w", last, context.Cause(ctx))
-		case <-tick.C:
-		}
-	}
-}
-
-// lookPatience is for one look at API server and etcd.
-const lookPatience = 10 * time.Second
 
 func (u *Upgrades) controlPlane() bool {
 	_, err := os.Stat(u.path(layout.AdminConf))

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -63,15 +64,16 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 	if err := u.Units.Restart(ctx, layout.UnitKubelet); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, kubeletDeadline, fmt.Errorf("not within %s", kubeletDeadline))
-	defer cancel()
-	return awaitSteady(ctx, kubeletSteady, func(ctx context.Context) error {
+	// Only the node's status counts, unless this kubelet has taken its own API server down.
+	worker := !u.controlPlane()
+	inconclusive := func(err error) bool {
+		return errors.As(err, new(nodeUnread)) && (worker || busy(err) || errors.As(err, new(*kubeapi.StatusError)))
+	}
+	check := func(ctx context.Context) error {
 		node, found, err := u.nodeNamed(ctx, n.Name)
 		switch {
-		case err != nil && !u.controlPlane(): // its kubelet runs no API server
-			return hindered{err}
 		case err != nil:
-			return err
+			return nodeUnread{err}
 		case !found:
 			return fmt.Errorf("there is no node %s", n.Name)
 		case node.Version != f.To:
@@ -80,8 +82,14 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 			return fmt.Errorf("the node is not Ready with kubelet %s: %s", f.To, node.Reason)
 		}
 		return nil
-	})
+	}
+	return trial{check: check, inconclusive: inconclusive, remote: worker, steady: kubeletSteady, within: kubeletDeadline, patience: u.busyTimeout()}.run(ctx)
 }
+
+// nodeUnread is a request for the node that failed.
+type nodeUnread struct{ error }
+
+func (e nodeUnread) Unwrap() error { return e.error }
 
 func (u *Upgrades) nodeNamed(ctx context.Context, name string) (Node, bool, error) {
 	if u.node != nil {
@@ -141,7 +149,7 @@ func (u *Upgrades) finish(version string) error {
 
 // removeWayBack also removes kubeadm's copies of etcd's data, which have all Secrets.
 func (u *Upgrades) removeWayBack() error {
-	copies, err := filepath.Glob(u.path(layout.Kubernetes + "/tmp/kubeadm-backup-*"))
+	copies, err := filepath.Glob(u.path(kubeadmTemp + "/kubeadm-backup-*"))
 	if err != nil {
 		return err
 	}
@@ -161,14 +169,14 @@ func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
 	if err := os.Rename(place+formerSuffix, place); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("bringing the former kubelet back: %w", err)
 	}
-	if err := errors.Join(u.layMissing(ctx, f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
+	if err := errors.Join(u.removeEtcdCopies(), u.layMissing(ctx, f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
 		return err
 	}
 	if _, written := f.Former[layout.APIServer]; written {
 		// The kubelet has to see the manifests change, for the reason of guardEtcd. It looks every
 		// 20 s, and is restarted whatever comes of it.
 		healthy, _ := u.looks()
-		wait, cancel := context.WithTimeout(ctx, planeDeadline)
+		wait, cancel := context.WithTimeout(ctx, u.planeTimeout())
 		defer cancel()
 		_ = awaitSteady(wait, 30*time.Second, healthy)
 	}

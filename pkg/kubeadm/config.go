@@ -127,6 +127,7 @@ type timeouts struct {
 	EtcdAPICall                      string `yaml:"etcdAPICall,omitempty"`
 	TLSBootstrap                     string `yaml:"tlsBootstrap,omitempty"`
 	Discovery                        string `yaml:"discovery,omitempty"`
+	UpgradeManifests                 string `yaml:"upgradeManifests,omitempty"`
 }
 
 // generous holds for init and join. kubernetesAPICall must be long because it,

@@ -241,7 +241,7 @@ func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) 
 	if err != nil {
 		return err
 	}
-	config, err := upgradeConfig(u.Cluster.Spec.Kubernetes, f.To, etcd)
+	config, err := upgradeConfig(u.Cluster.Spec.Kubernetes, f.To, etcd, u.planeTimeout())
 	if err != nil {
 		return err
 	}

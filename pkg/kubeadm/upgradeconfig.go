@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -30,7 +31,7 @@ type upgradeWork struct {
 
 // upgradeConfig is the file for kubeadm upgrade. etcd says that its version changes: else
 // its data is not copied, and it is not restarted.
-func upgradeConfig(k cluster.Kubernetes, version string, etcd bool) ([]byte, error) {
+func upgradeConfig(k cluster.Kubernetes, version string, etcd bool, perComponent time.Duration) ([]byte, error) {
 	ignore := slices.Sorted(slices.Values(k.IgnorePreflightErrors))
 	work := upgradeWork{
 		// The agent renews certificates, all at once and in turns.
@@ -42,7 +43,9 @@ func upgradeConfig(k cluster.Kubernetes, version string, etcd bool) ([]byte, err
 	apply := work
 	apply.KubernetesVersion = version
 	// The startup probes in the manifests are made of these timeouts, and stay as they were.
-	return documents(upgradeConfiguration{APIVersion: apiVersion, Kind: "UpgradeConfiguration", Apply: apply, Node: work, Timeouts: generous})
+	limits := generous
+	limits.UpgradeManifests = perComponent.String()
+	return documents(upgradeConfiguration{APIVersion: apiVersion, Kind: "UpgradeConfiguration", Apply: apply, Node: work, Timeouts: limits})
 }
 
 // upgradeEnv says which kubeadm the unit runs, and what it does. The first control plane

@@ -5,9 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/units"
 )
 
 // sparse leaves a file of a size that takes no space.
@@ -81,5 +85,33 @@ func TestSpaceNeeded(t *testing.T) {
 		if path, bytes := s.u.SpaceNeeded(); path != filepath.Join(s.root, layout.Kubernetes) || bytes != copied+1<<20 {
 			t.Errorf("with etcd's data in %s, kubeadm needs %d bytes in %s", dir, bytes, path)
 		}
+	}
+}
+
+func TestKubeadmWaitsLongerForLargeEtcd(t *testing.T) {
+	for size, want := range map[int64]string{20 << 20: "5m0s", 2 << 30: "7m0s", 100 << 30: "15m0s"} {
+		s := toUpgrade(t)
+		s.sparse(etcdDatabase, size)
+		s.begin(next)
+		s.expectEnd("")
+		if config := s.read(layout.UpgradeConfig); !strings.Contains(config, "upgradeManifests: "+want) {
+			t.Errorf("with %d bytes in etcd, kubeadm does not wait for %s:\n%s", size, want, config)
+		}
+	}
+}
+
+// SpaceNeeded and maxPlaneTimeout depend on these settings.
+func TestUpgradeUnit(t *testing.T) {
+	unit := string(units.For(func(text string) string { return text })[layout.UnitKubeadmUpgrade])
+	if !strings.Contains(unit, "\nTemporaryFileSystem="+layout.EtcdData+":") {
+		t.Errorf("kubeadm can copy %s", layout.EtcdData)
+	}
+	found := regexp.MustCompile(`(?m)^TimeoutStartSec=(\w+)$`).FindStringSubmatch(unit)
+	if found == nil {
+		t.Fatalf("no TimeoutStartSec:\n%s", unit)
+	}
+	const waits = 2 + 4*2 // for the pods' hashes; then for each component's new hash and its pod
+	if limit, err := time.ParseDuration(found[1]); err != nil || limit <= waits*maxPlaneTimeout {
+		t.Errorf("the unit gives up after %s (%v), kubeadm after %s", limit, err, waits*maxPlaneTimeout)
 	}
 }

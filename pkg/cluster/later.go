@@ -10,72 +10,147 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// released are the keys of the cluster file that agents of the release 45a8af9 know, with
-// the words that each allows where it is one of some.
-//
-//go:embed released.txt
-var released string
+// An agent refuses a spec with a key that it does not know, and would then never learn of the
+// agent that is pinned to replace it. So lines that a release cannot read begin with that
+// release's mark, which makes them comments. Later releases remove the mark.
+type agentRelease struct {
+	// keys has a line for each key that the release knows, with its allowed values, if any.
+	keys string
+	// mark begins with #, and with no other release's mark.
+	mark string
+	// refuses returns known keys that the release would refuse in this document.
+	refuses func(root *yaml.Node) []string
+}
 
-// Lines of a spec that agents of that release cannot read are comments to them. They must
-// read the rest: the agent that is pinned there replaces them.
-const (
-	laterHead = "# Agents that know the keys read lines with #+ too.\n"
-	laterMark = "#+"
+var (
+	//go:embed released-45a8af9.txt
+	keys45a8af9 string
+	//go:embed released-6396cf5.txt
+	keys6396cf5 string
 )
 
-// MarshalSpec writes the spec that the servers of a cluster share, for agents of the
-// release 45a8af9 too; ParseSpec reads it back. What that release does not know is found
-// in the types: whoever adds a key does nothing here, unless others make no sense without
-// it (goWith).
-func MarshalSpec(c Cluster) ([]byte, error) {
-	data, err := Marshal(c)
-	if err != nil {
-		return nil, err
+// laterMark is the mark of the first release.
+const laterMark = "#+"
+
+// releases are oldest first. docs/compatibility.md says how to add one.
+var releases = []agentRelease{
+	{keys45a8af9, laterMark, refusedBy45a8af9},
+	{keys6396cf5, "#2+", refusedBy6396cf5},
+}
+
+// The first release needs a pool's announcer to be one that it knows.
+func refusedBy45a8af9(root *yaml.Node) []string {
+	if scalarAt(root, "spec.network.bgp.services") == ServicesBuiltin {
+		return []string{"spec.network.loadBalancer"}
 	}
-	var root yaml.Node
-	if err := yaml.Unmarshal(data, &root); err != nil || len(root.Content) == 0 {
-		return nil, fmt.Errorf("writing the spec of %s: reading it back: %w", c.Metadata.Name, err)
+	return nil
+}
+
+// 6396cf5 needs a bucket, the key in the file, and a region for AWS.
+func refusedBy6396cf5(root *yaml.Node) []string {
+	const s3 = "spec.upkeep.snapshots.s3"
+	has := func(key string) bool { return scalarAt(root, s3+"."+key) != "" }
+	aws := strings.Contains(scalarAt(root, s3+".endpoint"), ".amazonaws.com")
+	if has("secretName") || !has("accessKeyID") || !has("secretAccessKey") || !has("bucket") || aws && !has("region") {
+		return []string{s3}
 	}
-	lines := bytes.SplitAfter(data, []byte("\n"))
-	l := laterLines{keys: releasedKeys(), gone: goWith(c), hidden: make([]bool, len(lines)+1)}
-	l.look("", root.Content[0], len(lines)+1)
-	if !slices.Contains(l.hidden, true) {
-		return data, nil
-	}
-	out := []byte(laterHead)
-	for i, line := range lines {
-		if l.hidden[i] {
-			out = append(out, laterMark...)
+	return nil
+}
+
+// scalarAt returns the value at a path of keys, or "" if there is none.
+func scalarAt(n *yaml.Node, path string) string {
+	key, rest, deeper := strings.Cut(path, ".")
+	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		switch {
+		case n.Content[i].Value != key:
+		case deeper:
+			return scalarAt(n.Content[i+1], rest)
+		default:
+			return n.Content[i+1].Value
 		}
-		out = append(out, line...)
 	}
-	return out, nil
+	return ""
 }
 
-// goWith are keys that the release knows, and refuses without a later one.
-func goWith(c Cluster) (keys []string) {
-	if c.Spec.Network.BGP.Services == ServicesBuiltin {
-		keys = append(keys, "spec.network.loadBalancer")
-	}
-	return keys
+// head is the comment above a text that has lines with the release's mark.
+func (r agentRelease) head() string {
+	return "# Agents that know the keys read lines with " + r.mark + " too.\n"
 }
 
-// withLater makes lines of the comments that MarshalSpec wrote.
-func withLater(data []byte) []byte {
-	if !bytes.Contains(data, []byte(laterHead)) {
-		return data
-	}
-	return bytes.ReplaceAll(data, []byte("\n"+laterMark), []byte("\n"))
-}
-
-// releasedKeys maps each key that the release knows to the words that it allows.
-func releasedKeys() map[string][]string {
+// knownKeys maps each key that the release knows to the values that it allows.
+func (r agentRelease) knownKeys() map[string][]string {
 	keys := map[string][]string{}
-	for line := range strings.Lines(released) {
+	for line := range strings.Lines(r.keys) {
 		words := strings.Fields(line)
 		keys[words[0]] = words[1:]
 	}
 	return keys
+}
+
+// MarshalSpec writes the spec that the servers of a cluster share, so that agents of every
+// earlier release can read it; ParseSpec reads it back. A new key needs no change here,
+// unless it lets the file omit a key that a release requires (agentRelease.refuses).
+func MarshalSpec(c Cluster) ([]byte, error) { return marshalFor(releases, c) }
+
+// MarshalServer writes the copy of the cluster file that lies on a server, so that the server
+// can go back to an agent of the release 6396cf5 or later; ParseServer reads it back.
+func MarshalServer(c Cluster) ([]byte, error) {
+	return marshalFor(releases[1:], c) // 6396cf5 does not remove #+ from this file
+}
+
+func marshalFor(readers []agentRelease, c Cluster) ([]byte, error) {
+	data, err := Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	if data, err = markLater(readers, data); err != nil {
+		return nil, fmt.Errorf("writing the spec of %s: %w", c.Metadata.Name, err)
+	}
+	return data, nil
+}
+
+// markLater gives each line of what Marshal wrote the mark of the newest release that cannot read it.
+func markLater(readers []agentRelease, data []byte) ([]byte, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(data, &document); err != nil || len(document.Content) == 0 {
+		return nil, fmt.Errorf("reading it back: %w", err)
+	}
+	root, lines := document.Content[0], bytes.SplitAfter(data, []byte("\n"))
+	marks := make([]string, len(lines))
+	for _, r := range readers {
+		l := laterLines{keys: r.knownKeys(), gone: r.refuses(root), hidden: make([]bool, len(lines))}
+		l.look("", root, len(lines)+1)
+		for i, hidden := range l.hidden {
+			if hidden {
+				marks[i] = r.mark
+			}
+		}
+	}
+	var out []byte
+	for _, r := range readers {
+		if slices.Contains(marks, r.mark) {
+			out = append(out, r.head()...)
+		}
+	}
+	for i, line := range lines {
+		out = append(append(out, marks[i]...), line...)
+	}
+	return out, nil
+}
+
+// withLater removes the marks that markLater wrote.
+func withLater(data []byte) []byte {
+	for _, r := range releases {
+		data = r.unmark(data)
+	}
+	return data
+}
+
+func (r agentRelease) unmark(data []byte) []byte {
+	if !bytes.Contains(data, []byte(r.head())) {
+		return data
+	}
+	return bytes.ReplaceAll(data, []byte("\n"+r.mark), []byte("\n"))
 }
 
 // laterLines finds the lines of keys and values that the release does not know.

@@ -1,6 +1,10 @@
 package cluster
 
 import (
+	"flag"
+	"os"
+	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -75,20 +79,19 @@ func TestSpecForTheFirstRelease(t *testing.T) {
 // that has new keys only goes with them.
 func TestLaterElements(t *testing.T) {
 	c := Shared(mustParse(t, strings.Replace(good, "  network:\n", "  addons: [{name: a, inline: \"apiVersion: v1\\nkind: Secret\\nmetadata: {name: a}\\n#+c\\n\"}]\n  network:\n", 1)))
-	was := released
-	defer func() { released = was }()
 	for _, row := range []struct{ unknown, goes string }{
 		{"spec.addons[].name", "  addons:\n    - name: a\n      inline: |\n        apiVersion: v1\n        kind: Secret\n        metadata: {name: a}\n        #+c\n"},
 		{"spec.addons[].inline", "      inline: |\n        apiVersion: v1\n        kind: Secret\n        metadata: {name: a}\n        #+c\n"},
 		{"spec.ports.", "  ports:\n    gossip: 9760\n    agents: 9761\n    enrolment: 9762\n    directory: 9763\n"},
 	} {
-		released = "spec.ports.other\n"
-		for line := range strings.Lines(was) {
+		first := releases[0]
+		first.keys = "spec.ports.other\n"
+		for line := range strings.Lines(keys45a8af9) {
 			if !strings.HasPrefix(line, row.unknown) {
-				released += line
+				first.keys += line
 			}
 		}
-		text, err := MarshalSpec(c)
+		text, err := marshalFor([]agentRelease{first}, c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -99,8 +102,108 @@ func TestLaterElements(t *testing.T) {
 		if diff := cmp.Diff(strings.Replace(string(all), row.goes, "", 1), uncommented(string(text))); diff != "" || !strings.Contains(string(all), row.goes) {
 			t.Errorf("without %s (-want +got)\n%s", row.unknown, diff)
 		}
-		if back := string(withLater(text)); back != laterHead+string(all) {
+		if back := string(withLater(text)); back != first.head()+string(all) {
 			t.Errorf("without %s it reads back as\n%s", row.unknown, back)
 		}
+	}
+}
+
+// Each release reads a text without the keys that came after it, and today's reads all of it.
+func TestMarksOfEachRelease(t *testing.T) {
+	const (
+		first  = "spec:\n  id: a\n"
+		upkeep = "  upkeep:\n    paused: true\n"
+		s3     = "    snapshots:\n      s3:\n        endpoint: https://s3.example.net\n        bucket: b\n"
+		key    = "        accessKeyID: a\n        secretAccessKey: s\n"
+		last   = "  platform: static\n"
+	)
+	aws := strings.Replace(s3, "example.net", "amazonaws.com", 1)
+	for name, c := range map[string]struct{ today, second string }{
+		"nothing new":             {upkeep + s3 + key, upkeep + s3 + key},
+		"a key":                   {upkeep + "    future: 5%\n", upkeep},
+		"a value":                 {upkeep + "    reboots: future\n", upkeep},
+		"nothing but new keys":    {"  upkeep:\n    future:\n      timeout: 1h\n", ""},
+		"text of several lines":   {upkeep + s3 + "        future: |\n          a\n\n          #+b\n" + key, upkeep + s3 + key},
+		"the S3 key in a Secret":  {upkeep + s3 + "        secretName: s3\n", upkeep},
+		"AWS without a region":    {upkeep + aws + key, upkeep},
+		"AWS with a region":       {upkeep + aws + key + "        region: r\n", upkeep + aws + key + "        region: r\n"},
+		"the other snapshot keys": {upkeep + s3 + "        secretName: s3\n      keep: 3\n", upkeep + "    snapshots:\n      keep: 3\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			text, err := markLater(releases, []byte(first+c.today+last))
+			if err != nil {
+				t.Fatal(err)
+			}
+			server, err := markLater(releases[1:], []byte(first+c.today+last))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for reader, read := range map[string]struct {
+				text []byte
+				want string
+			}{
+				"45a8af9":                 {text, ""},
+				"6396cf5":                 {releases[0].unmark(text), c.second},
+				"today":                   {withLater(text), c.today},
+				"6396cf5 from its server": {server, c.second},
+				"today from its server":   {withLater(server), c.today},
+			} {
+				if diff := cmp.Diff(first+read.want+last, uncommented(string(read.text))); diff != "" {
+					t.Errorf("%s reads (-want +got)\n%s", reader, diff)
+				}
+			}
+			if c.today == c.second && strings.Contains(string(text), releases[1].mark) {
+				t.Errorf("the text is not the one that 6396cf5 writes:\n%s", text)
+			}
+		})
+	}
+}
+
+var keysOfRelease = flag.String("release", "", "write today's keys to released-`COMMIT`.txt")
+
+// typeKeys adds the keys below a type to a map like that of knownKeys.
+func typeKeys(keys map[string][]string, path string, of reflect.Type) {
+	switch {
+	case of.Kind() == reflect.Pointer:
+		typeKeys(keys, path, of.Elem())
+	case of.Kind() == reflect.Slice:
+		typeKeys(keys, path+"[]", of.Elem())
+	case of.Kind() == reflect.Struct && !isScalarStruct(of):
+		for i := range of.NumField() {
+			f := of.Field(i)
+			keys[join(path, fieldKey(f))] = strings.Fields(f.Tag.Get("allowed"))
+			typeKeys(keys, join(path, fieldKey(f)), f.Type)
+		}
+	}
+}
+
+// Keys and values only gain from release to release, or a mark would hide a line from an
+// earlier release that needs it.
+func TestReleasedKeys(t *testing.T) {
+	later := map[string][]string{}
+	typeKeys(later, "", reflect.TypeFor[Cluster]())
+	if *keysOfRelease != "" {
+		var text string
+		for _, key := range sortedKeys(later) {
+			text += strings.Join(append([]string{key}, later[key]...), " ") + "\n"
+		}
+		if err := os.WriteFile("released-"+*keysOfRelease+".txt", []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i, r := range slices.Backward(releases) {
+		keys := r.knownKeys()
+		for key, values := range keys {
+			allowed, known := later[key]
+			if !known || len(allowed) > 0 && slices.ContainsFunc(values, func(v string) bool { return !slices.Contains(allowed, v) }) {
+				t.Errorf("release %d has %s %q, the next one %q (known: %t)", i+1, key, values, allowed, known)
+			}
+		}
+		for _, earlier := range releases[:i] {
+			if strings.HasPrefix(r.mark, earlier.mark) {
+				t.Errorf("agents that remove %s would damage lines with %s", earlier.mark, r.mark)
+			}
+		}
+		later = keys
 	}
 }

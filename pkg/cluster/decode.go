@@ -45,7 +45,7 @@ func ParseBeside(name string, data []byte, beside Beside) (Cluster, []Problem) {
 // ParseServer reads the copy that lies on a server: the same format, with the
 // cluster's secret in it.
 func ParseServer(name string, data []byte) (Cluster, []Problem) {
-	return parse(name, data, true, Beside{})
+	return parse(name, withLater(data), true, Beside{})
 }
 
 func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Problem) {

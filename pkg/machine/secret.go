@@ -47,7 +47,7 @@ func EnrolmentRing(specID string, secrets []cluster.Secret, self identity.Subjec
 
 // ReplaceClusterFile replaces the cluster file and starts the agent anew, which reads it once.
 func ReplaceClusterFile(ctx context.Context, path string, c cluster.Cluster) error {
-	data, err := cluster.Marshal(c)
+	data, err := cluster.MarshalServer(c)
 	if err != nil {
 		return err
 	}

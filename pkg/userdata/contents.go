@@ -59,7 +59,7 @@ func newContents(c cluster.Cluster, p layout.Prefix, text map[string]string) (Co
 	if c.Secret == "" {
 		return Contents{}, errors.New("rendering user-data: the cluster has no secret; it should be in the file that `userdata init` wrote beside the cluster file")
 	}
-	spec, err := cluster.Marshal(c)
+	spec, err := cluster.MarshalServer(c)
 	if err != nil {
 		return Contents{}, err
 	}

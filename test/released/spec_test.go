@@ -9,46 +9,90 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
+// laterKeys are lines to append to the cluster.yaml of layInputs, which ends in spec.network.
+// Add a row for each new key or value, and for each rule of validation that becomes looser.
+var laterKeys = []struct {
+	name    string
+	unknown int // to this many releases, oldest first
+	lines   string
+}{
+	{"builtin services", 1, "    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n    firewall: {metadata: root}\n"},
+	{"S3", 1, s3With("accessKeyID: a, secretAccessKey: b")},
+	// Keys since 6396cf5 go here, with unknown: 2.
+}
+
+func s3With(keys string) string {
+	return "  upkeep: {snapshots: {recipients: [" + ageRecipient + `], s3: {endpoint: "https://s3.example.net", bucket: backups, ` + keys + "}}}\n"
+}
+
 // TestReleaseReadsSpecs: a spec with keys that the release does not know can be read by its
 // servers, which would not hear of the agent that replaces them otherwise.
 func TestReleaseReadsSpecs(t *testing.T) {
 	needsBuilds(t)
-	for _, r := range All {
-		t.Run(r.String(), func(t *testing.T) { readsSpecs(t, r) })
+	for i, r := range All {
+		t.Run(r.String(), func(t *testing.T) { readsSpecs(t, r, i) })
 	}
 }
 
-func readsSpecs(t *testing.T, r Release) {
+func readsSpecs(t *testing.T, r Release, earlier int) {
 	former, dir := programs(t, r), t.TempDir()
 	layInputs(t, r, dir)
-	path := filepath.Join(dir, "cluster.yaml")
-	data := readFile(t, path)
-	expect := func(t *testing.T, text string, want int) {
+	base := string(readFile(t, filepath.Join(dir, "cluster.yaml")))
+	expect := func(t *testing.T, line string, text []byte, want int) {
 		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "spec.yaml"), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, said, code := runLine(t, former, dir, "userdata check -f cluster.yaml"); code != want {
-			t.Errorf("the release's check ends with %d, expected %d: %s\n%s", code, want, said, text)
+		if _, said, code := runLine(t, former, dir, line); code != want {
+			t.Errorf("the release's %s ends with %d, expected %d: %s\n%s", line, code, want, said, text)
 		}
 	}
-	for name, file := range map[string]string{
-		"some keys":                 strings.Replace(string(data), "  network:\n", "  network:\n    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n    firewall: {metadata: root}\n", 1),
-		"what userdata init writes": string(cluster.Template("k8s-bgp", "5b0c6d1f9e2a47b88c3d4e5f60718293", 3, 3)),
-	} {
-		t.Run(name, func(t *testing.T) {
-			c, problems := cluster.ParseSpec(path, []byte(file), cluster.Beside{})
-			if err := cluster.Err(problems); err != nil {
-				t.Fatal(err)
+	// apply reads its file as the agent reads a spec, marks included, and then finds no agent.
+	// diff falls back to reading its files as the agent reads /etc/muster/cluster.yaml.
+	const (
+		asSpec, accepted, refused = "bootstrap apply -f spec.yaml --socket none.sock", 69, 65
+		asServer                  = "userdata diff spec.yaml spec.yaml"
+	)
+	reads := func(t *testing.T, file string) {
+		t.Helper()
+		c, problems := cluster.ParseSpec("cluster.yaml", []byte(file), cluster.Beside{})
+		if err := cluster.Err(problems); err != nil {
+			t.Fatal(err)
+		}
+		spec, err := cluster.MarshalSpec(cluster.Shared(c))
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, asSpec, spec, accepted)
+		if earlier == 0 { // the first release cannot read a later server's own file
+			return
+		}
+		c.Secret = cluster.Secret(strings.Repeat("A", 43) + "=")
+		own, err := cluster.MarshalServer(c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, asServer, own, 0)
+		back, problems := cluster.ParseServer("cluster.yaml", own)
+		if err := cluster.Err(problems); err != nil {
+			t.Fatal(err)
+		}
+		again, err := cluster.MarshalServer(back)
+		if err != nil || string(again) != string(own) {
+			t.Errorf("today's agent reads the server's file as (%v)\n%s", err, again)
+		}
+	}
+	for _, row := range laterKeys {
+		t.Run(row.name, func(t *testing.T) {
+			want := accepted
+			if earlier < row.unknown {
+				want = refused
 			}
-			spec, err := cluster.MarshalSpec(cluster.Shared(c))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if r.Commit == First.Commit { // later releases know these keys
-				expect(t, file, 65)
-			}
-			expect(t, string(spec), 0)
+			expect(t, asSpec, []byte(base+row.lines), want)
+			reads(t, base+row.lines)
 		})
 	}
+	t.Run("what userdata init writes", func(t *testing.T) {
+		reads(t, string(cluster.Template("k8s-bgp", "5b0c6d1f9e2a47b88c3d4e5f60718293", 3, 3)))
+	})
 }

@@ -33,6 +33,10 @@ type Admission struct {
 	// Name is the only one that it may claim, where it takes a member's place.
 	Name   string `json:"name,omitempty"`
 	Worker bool   `json:"worker,omitempty"` // it may not become a control plane
+	// Until is when it expires, unless the server is a member by then. Zero: not by time.
+	Until time.Time `json:"until,omitzero"`
+	// Inviter is the public key that signed its invitation. Release 6396cf5 did not record it.
+	Inviter string `json:"inviter,omitempty"`
 }
 
 // Fingerprint is what a person reads off one console and types on another: 80 bits that
@@ -57,6 +61,8 @@ type DoorStatus struct {
 	// FoundingUntil is until when founding servers that have not come yet need no approval.
 	FoundingUntil time.Time `json:"foundingUntil,omitzero"`
 	Knocks        []Knock   `json:"knocks,omitempty"`
+	// Admissions are still valid, and their servers are not members yet.
+	Admissions []Admission `json:"admissions,omitempty"`
 }
 
 // Knock is a server that waits for approval. All but its address is its own word.

@@ -39,6 +39,7 @@ type doorView struct {
 	door.Cluster
 	revision int64 // of the spec; -1: the directory has none, so it is this server's own
 	closed   bool
+	open     []member.Admission // when it was read
 	read     time.Time
 }
 
@@ -86,7 +87,8 @@ func (s *doorServer) view(ctx context.Context, age time.Duration) (*doorView, er
 		defer cancel()
 		v.Founded, _ = s.directory.authority.Founded(asking) // who needs it is told that it is missing
 	}
-	v.read = time.Now()
+	v.read, v.Now = time.Now(), s.now()
+	v.open = v.Open()
 	s.last.Store(&v)
 	return &v, nil
 }
@@ -211,6 +213,9 @@ func digest(revoked []member.Revoked) string {
 	return fmt.Sprintf("%x", sha256.Sum256([]byte(strings.Join(insts, " "))))
 }
 
+// mostAdmissions are listed in a status, which every member may ask for.
+const mostAdmissions = 64
+
 // status reads nothing: it is what was last seen.
 func (s *doorServer) status() *member.DoorStatus {
 	out := &member.DoorStatus{Keys: s.fabric.Keys.State()}
@@ -220,6 +225,11 @@ func (s *doorServer) status() *member.DoorStatus {
 	}
 	if out.By = cluster.EnrolSecret; v.closed {
 		out.By, out.Knocks = cluster.EnrolKnown, s.knocks.list(s.now())
+		for _, a := range v.open {
+			if len(out.Admissions) < mostAdmissions && (a.Until.IsZero() || s.now().Before(a.Until)) {
+				out.Admissions = append(out.Admissions, a)
+			}
+		}
 		if end := v.Founded.Add(door.FoundingTime); v.FreePlaces() > 0 && s.now().Before(end) {
 			out.FoundingUntil = end
 		}
@@ -252,13 +262,19 @@ func (s *doorServer) ApproveKey(ctx context.Context, yes bool, fingerprint strin
 			told = []string{fmt.Sprintf("The server at %s is admitted. It calls itself %q, hardware %s.", k.Address, k.Name, k.HW)}
 		}
 	}
-	told = append(told, "If it may be a control plane and a place is free, it gets the keys of all CAs.",
+	approval := member.Admission{Fingerprint: fingerprint, By: member.ByApproval, Until: s.now().Add(door.AdmissionTime)}
+	told = append(told, fmt.Sprintf("The approval expires at %s UTC, unless the server has joined by then.", approval.Until.UTC().Format(time.DateTime)),
+		"If it may be a control plane and a place is free, it gets the keys of all CAs.",
 		"DANGER: anyone with the user-data can knock under any name. Take the fingerprint from bootstrap status on the server that you mean.")
 	if !yes {
 		return told, nil
 	}
 	s.log.Warn("an operator's act", "act", "approve", "fingerprint", fingerprint)
-	return told, s.directory.db.Admit(ctx, member.Admission{Fingerprint: fingerprint, By: member.ByApproval}, "", 0)
+	if err := s.directory.db.Admit(ctx, approval, "", 0); err != nil {
+		return told, err
+	}
+	_, _ = s.view(ctx, 0) // so that status lists it now, and not within a minute
+	return told, nil
 }
 
 var errOnWorker = fmt.Errorf("%w: this server is a worker and has no directory: run the command on a control plane", agent.ErrRefused)

@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -21,6 +23,12 @@ var doorTables = []string{
 		name        TEXT NOT NULL,
 		worker      INTEGER NOT NULL,
 		PRIMARY KEY (fingerprint, way))`,
+	`CREATE TABLE IF NOT EXISTS admission_term (
+		fingerprint TEXT NOT NULL,
+		way         TEXT NOT NULL,
+		until       INTEGER NOT NULL,
+		inviter     TEXT NOT NULL,
+		PRIMARY KEY (fingerprint, way))`,
 	`CREATE TABLE IF NOT EXISTS tpm (
 		inst TEXT PRIMARY KEY,
 		key  TEXT NOT NULL)`,
@@ -35,16 +43,30 @@ func addDoorTables(ctx context.Context, to execer) error {
 	return nil
 }
 
+// limitOldAdmissions gives an expiry to the admissions that release 6396cf5 wrote without one.
+// It runs whenever a directory starts, so also after the last control plane has been upgraded.
+// Founding places and listed hardware end by rules of their own.
+func (s *store) limitOldAdmissions(ctx context.Context) error {
+	_, err := s.write(ctx, `
+INSERT INTO admission_term (fingerprint, way, until, inviter)
+SELECT fingerprint, way, ?4, '' FROM admission, meta WHERE `+isTrue+` AND (way IN ('approval', 'invitation') OR name <> '')
+ON CONFLICT DO NOTHING`, s.now().Add(door.AdmissionTime).Unix())
+	return err
+}
+
 const (
 	// admitStatement writes an admission while its kind has room, or gives an approval its one
-	// instance. It uses nothing up for an instance that was removed or has another key.
+	// instance. It uses nothing up for an instance that was removed or has another key. A
+	// new invitation replaces one that has expired.
 	admitStatement = `
 INSERT INTO admission (fingerprint, way, inst, hw, uses, name, worker)
 SELECT ?4, ?5, ?6, ?7, ?8, ?9, ?10 FROM meta WHERE ` + isTrue + `
 AND NOT EXISTS (SELECT 1 FROM revoked WHERE inst = ?6) AND NOT EXISTS (SELECT 1 FROM enrolment WHERE inst = ?6 AND key <> ?11)
 AND (?12 = 0 OR (SELECT count(*) FROM admission WHERE way = ?5 AND uses = ?8 AND fingerprint <> ?4) < ?12)
-ON CONFLICT (fingerprint, way) DO UPDATE SET inst = excluded.inst, hw = excluded.hw
+ON CONFLICT (fingerprint, way) DO UPDATE SET inst = excluded.inst, hw = excluded.hw,
+	uses = CASE ?5 WHEN 'invitation' THEN excluded.uses ELSE admission.uses END, name = excluded.name, worker = excluded.worker
 WHERE admission.inst = '' OR admission.inst = excluded.inst AND admission.hw = excluded.hw`
+	termStatement = `INSERT OR REPLACE INTO admission_term (fingerprint, way, until, inviter) SELECT ?4, ?5, ?6, ?7 FROM meta WHERE ` + isTrue
 	// usedStatement brings the use of an invitation back from a record.
 	usedStatement = `
 INSERT INTO admission (fingerprint, way, inst, hw, uses, name, worker)
@@ -55,7 +77,7 @@ AND NOT EXISTS (SELECT 1 FROM admission WHERE inst = ?4 AND way = 'invitation')`
 
 // Admit writes an admission and binds its key, both or neither. limit bounds the admissions of
 // that way that use the same up; 0 is none. An approval of a key that no server has shown yet has
-// neither instance nor key. The same call may be repeated.
+// neither instance nor key. The same call may be repeated; a later Until extends the admission.
 func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit int) error {
 	ahead := a.By == member.ByApproval && a.Inst == ""
 	if !member.IsFingerprint(a.Fingerprint) || !ahead && (!validHex(a.Inst, 32) || !validHex(a.HW, 32) || !validHash(key) || member.Fingerprint(key) != a.Fingerprint) {
@@ -77,6 +99,11 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 		if n, err := result.RowsAffected(); err != nil || n == 0 && !ahead {
 			return errors.Join(err, fmt.Errorf("%w: another server was faster, or instance %s was removed or has another key", ErrNotAdmitted, a.Inst))
 		}
+		if !a.Until.IsZero() {
+			if _, err := tx.ExecContext(ctx, termStatement, s.args(a.Fingerprint, string(a.By), a.Until.Unix(), a.Inviter)...); err != nil {
+				return err
+			}
+		}
 		if !ahead {
 			if _, err := tx.ExecContext(ctx, bindStatement, s.args(a.Inst, a.HW, key)...); err != nil {
 				return err
@@ -90,11 +117,15 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 func (s *store) Admissions(ctx context.Context) (all []member.Admission, err error) {
 	err = retry(ctx, "read the admissions", func(ctx context.Context) error {
 		all = nil
-		return s.each(ctx, `SELECT fingerprint, way, inst, hw, uses, name, worker FROM admission, meta WHERE `+isTrue, func(r *sql.Rows) error {
+		return s.each(ctx, `
+SELECT fingerprint, way, inst, hw, uses, name, worker, coalesce(until, 0), coalesce(inviter, '')
+FROM admission LEFT JOIN admission_term USING (fingerprint, way), meta WHERE `+isTrue, func(r *sql.Rows) error {
 			var a member.Admission
-			var worker int64
-			err := r.Scan(&a.Fingerprint, &a.By, &a.Inst, &a.HW, &a.Of, &a.Name, &worker)
-			a.Worker = worker == 1
+			var worker, until int64
+			err := r.Scan(&a.Fingerprint, &a.By, &a.Inst, &a.HW, &a.Of, &a.Name, &worker, &until, &a.Inviter)
+			if a.Worker = worker == 1; until != 0 {
+				a.Until = time.Unix(until, 0).UTC()
+			}
 			all = append(all, a)
 			return err
 		})

@@ -88,6 +88,9 @@ func continueDirectory(t *testing.T, release released.Release, revision uint64) 
 			t.Errorf("the record of %s: %+v", r.Name, r)
 		}
 	}
+	if _, err := hosts[0].client.Admissions(deadline(t)); err != nil { // from tables that the release lacks
+		t.Error(err)
+	}
 	// They take writes, too.
 	if err := hosts[2].client.SetPhase(deadline(t), who[inst(3)], member.Joining, "again"); err != nil {
 		t.Error(err)

@@ -147,6 +147,9 @@ func (n *node) settle(ctx context.Context) error {
 	if err := retry(ctx, "add the tables of the door", func(ctx context.Context) error { return addDoorTables(ctx, n.db) }); err != nil {
 		return err
 	}
+	if err := retry(ctx, "give old admissions an expiry", n.store.limitOldAdmissions); err != nil {
+		return err
+	}
 	if _, err := n.store.Members(ctx); err != nil { // and learn who may connect
 		return err
 	}

@@ -84,22 +84,6 @@ func (c Cluster) Decide(k Knock) Verdict {
 
 func no(format string, args ...any) Verdict { return Verdict{Why: fmt.Sprintf(format, args...)} }
 
-// admitted finds an approval, or what this key was given before.
-func (c Cluster) admitted(k Knock) (v Verdict) {
-	own := member.Fingerprint(k.Key)
-	for _, a := range c.Admissions {
-		switch {
-		case a.Fingerprint != own || a.Inst != "" && (a.Inst != k.Inst || a.HW != k.HW):
-		case a.By == member.ByFounding && (c.had(k.HW) || !c.Now.Before(c.Founded.Add(FoundingTime))): // it is not kept for later
-		case a.By == member.ByApproval:
-			return Verdict{Admission: a, Write: a.Inst == ""}
-		case a.Name == "" || k.Name == "" || a.Name == k.Name:
-			v.Admission = a
-		}
-	}
-	return v
-}
-
 // former is for the hardware of a member, which was reinstalled. It gets that member's name, and
 // no higher role. One that was removed is not known any more: it may be hostile, or sold.
 func (c Cluster) former(k Knock) Verdict {
@@ -113,7 +97,7 @@ func (c Cluster) former(k Knock) Verdict {
 		return Verdict{}
 	}
 	silent, inSight := c.Absence(old.Inst)
-	in := Verdict{Write: true, Admission: member.Admission{By: member.ByHardware, Name: old.Name, Worker: old.Role == member.Worker}}
+	in := Verdict{Write: true, Admission: member.Admission{By: member.ByHardware, Name: old.Name, Worker: old.Role == member.Worker, Until: c.Now.Add(AdmissionTime)}}
 	replace := c.Spec.Servers.Replace
 	switch after := cmp.Or(replace.After, ReplaceAfter); {
 	case inSight:
@@ -176,7 +160,8 @@ func (c Cluster) invited(k Knock) Verdict {
 	if k.Invitation == "" {
 		return Verdict{}
 	}
-	i, err := invitation.Verify(k.Invitation, k.Key, c.Spec.Servers.Enrol.Inviters, invitation.Cluster{SpecID: c.Spec.ID, CA: c.CA})
+	inviters, of := c.Spec.Servers.Enrol.Inviters, invitation.Cluster{SpecID: c.Spec.ID, CA: c.CA}
+	i, err := invitation.Verify(k.Invitation, k.Key, inviters, of)
 	switch {
 	case err != nil:
 		return no("%v", err)
@@ -185,7 +170,13 @@ func (c Cluster) invited(k Knock) Verdict {
 	case c.used(member.ByInvitation, i.Name()) >= int(i.Servers):
 		return no("its invitation is used up, by %d of %[1]d servers", i.Servers)
 	}
-	return Verdict{Write: true, Limit: int(i.Servers), Admission: member.Admission{By: member.ByInvitation, Of: i.Name(), Worker: i.Workers}}
+	a := member.Admission{By: member.ByInvitation, Of: i.Name(), Worker: i.Workers, Until: i.End()}
+	for _, inviter := range inviters {
+		if _, err := invitation.Verify(k.Invitation, k.Key, []string{inviter}, of); err == nil {
+			a.Inviter = inviter
+		}
+	}
+	return Verdict{Write: true, Limit: int(i.Servers), Admission: a}
 }
 
 // listed is for hardware in the cluster file that comes for the first time. Later it is a

@@ -80,6 +80,7 @@ func writeDoor(w io.Writer, servers []member.Status) {
 			fmt.Fprintf(w, "WARNING: the agent of %s is of an earlier release, and admits whoever has the user-data: pin the new one with bootstrap apply\n", s.Name)
 		}
 	}
+	writeAdmissions(w, servers)
 	const most = 8 // a console has 24 lines
 	for _, k := range knocks[:min(most, len(knocks))] {
 		fmt.Fprintf(w, "%s (%s, hardware %s) waits for approval since %s, with the fingerprint %s: %s\n",

@@ -107,6 +107,12 @@ func situations() map[string][]member.Status {
 	closing.Network, closing.Door = member.NetworkStatus{}, &member.DoorStatus{
 		By: "known", Keys: member.KeyState{Serial: 1, Closed: true, Revision: 2, Step: member.KeysAccept}, FoundingUntil: leader.Time.Add(time.Hour), Waiting: "w1, which asks for keys once a minute",
 		Knocks: []member.Knock{{Name: "w7", HW: id("7"), Address: netip.MustParseAddr("10.99.14.77"), Fingerprint: member.Fingerprint("key"), Since: leader.Since, Why: "its invitation is used up, by 5 of 5 servers"}},
+		Admissions: []member.Admission{
+			{Fingerprint: member.Fingerprint("approved"), By: member.ByApproval, Until: leader.Time.Add(48 * time.Hour)},
+			{Fingerprint: member.Fingerprint("invited"), By: member.ByInvitation, Inst: id("8"), HW: id("8"), Of: "0011223344556677", Worker: true, Until: leader.Time.Add(time.Hour), Inviter: "key"},
+			{Fingerprint: member.Fingerprint("listed"), By: member.ByHardware, Inst: id("9"), HW: id("9"), Of: id("9"), Worker: true},
+			{Fingerprint: member.Fingerprint("joined since"), By: member.ByApproval, Inst: leader.Inst, HW: leader.HW},
+		},
 	}
 	return map[string][]member.Status{
 		"open": {open}, "closing": {closing, serverStatus("cp2", "10.99.14.11", member.ControlPlane, member.Ready, time.Hour, later)},

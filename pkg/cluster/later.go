@@ -38,7 +38,7 @@ var releases = []agentRelease{
 	{keys6396cf5, "#2+", refusedBy6396cf5},
 }
 
-// The first release needs a pool's announcer to be one that it knows.
+// 45a8af9 refuses address pools unless it knows what announces them.
 func refusedBy45a8af9(root *yaml.Node) []string {
 	if scalarAt(root, "spec.network.bgp.services") == ServicesBuiltin {
 		return []string{"spec.network.loadBalancer"}

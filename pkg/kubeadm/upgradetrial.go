@@ -13,8 +13,8 @@ import (
 	"github.com/mustermetal/muster/pkg/kubeapi"
 )
 
-// lookPatience is the timeout of one check of API server or node.
-const lookPatience = 10 * time.Second
+// trialCheckTimeout bounds one check of API server or node.
+const trialCheckTimeout = 10 * time.Second
 
 // trial decides whether a component works, by a check every second.
 //
@@ -40,7 +40,7 @@ func (t trial) run(ctx context.Context) error {
 	)
 	failure, previous := errors.New("it was not steady"), time.Now()
 	for {
-		one, cancel := context.WithTimeout(ctx, lookPatience)
+		one, cancel := context.WithTimeout(ctx, trialCheckTimeout)
 		err := t.check(one)
 		cancel()
 		took := time.Since(previous)

@@ -18,7 +18,10 @@ var laterKeys = []struct {
 }{
 	{"builtin services", 1, "    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n    firewall: {metadata: root}\n"},
 	{"S3", 1, s3With("accessKeyID: a, secretAccessKey: b")},
-	// Keys since 6396cf5 go here, with unknown: 2.
+	{"drain", 2, "  upkeep: {drain: {timeout: 1h, onTimeout: proceed, retryAfter: 2h, emptyDir: protect, unmanaged: protect}}\n"},
+	{"maxUnavailable", 2, "  upkeep: {reboots: required, maxUnavailable: 5%}\n"},
+	{"S3 options", 2, s3With("accessKeyID: a, secretAccessKey: b, prefix: clusters/a, addressing: virtual")},
+	{"the S3 key in a Secret", 2, s3With("secretName: muster-s3")},
 }
 
 func s3With(keys string) string {

@@ -92,6 +92,18 @@ func (s *Server) Claim() member.Task {
 	return ""
 }
 
+// turn is the task for which the server has a turn, by its status or by the ledger.
+func (s *Server) turn() member.Task {
+	if s.rolledBack() {
+		return s.Claim()
+	}
+	return cmp.Or(s.Claim(), s.Hold.Task)
+}
+
+func (s *Server) rolledBack() bool {
+	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack
+}
+
 // Released says that the server has shown that it no longer has the turn that the ledger lists. An
 // agent that has just started reports no versions, and has not read its turn from disk yet.
 func (s *Server) Released() bool {
@@ -116,6 +128,9 @@ func Tolerated(workers int) int { return max(workers/10, min(3, workers/4)) }
 
 // Decide answers a request. servers are all members in Order, and may include the one that asks.
 func Decide(r Request, servers []Server) agent.TurnReply {
+	if own := r.Self.turn(); r.Task == member.TaskAgent && own != "" && own != r.Task {
+		return agent.TurnReply{Why: fmt.Sprintf("its %s is finished first", own), Yield: true}
+	}
 	slots := 1
 	if !r.Self.ControlPlane && !r.NoLedger && (r.Task == member.TaskUpgrade || r.Task == member.TaskReboot) {
 		slots = max(1, r.MaxUnavailable)
@@ -134,13 +149,9 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		if before && p.Upkeep.Task == r.Task {
 			waiting++
 		}
-		task := cmp.Or(p.Claim(), p.Hold.Task)
-		switch {
-		case p.Upkeep.State == member.UpkeepRolledBack || p.Hold.RolledBack:
-			if r.Task != member.TaskAgent { // a newer agent may be the remedy
-				return agent.TurnReply{Why: p.Name + " rolled an upgrade back, so no other server begins; see its line in bootstrap status", Yield: true, Halted: true}
-			}
-			continue
+		switch task := p.turn(); {
+		case p.rolledBack() && r.Task != member.TaskAgent: // a newer agent may be the remedy
+			return agent.TurnReply{Why: p.Name + " rolled an upgrade back, so no other server begins; see its line in bootstrap status", Yield: true, Halted: true}
 		case task != "":
 			takes := 1
 			if p.ControlPlane || task != r.Task {
@@ -229,6 +240,8 @@ func (r Request) obstacle(p *Server) obstacle {
 	switch {
 	case r.Task == member.TaskAgent:
 		return ignored // agent upgrades have their own order, and must work in a degraded cluster
+	case r.Task == member.TaskDefrag && !p.ControlPlane:
+		return ignored // no pod moves, and etcd must not fill up because of a worker
 	case p.ControlPlane && (p.Unreachable || !p.Ready):
 		return blocks
 	case p.Unreachable && !long && (r.NoLedger || !p.Upkeep.Coordinated):
@@ -267,7 +280,7 @@ func (r Request) hindrance(p *Server) string {
 // holding names the servers that have the turn.
 func holding(busy tally) string {
 	p := busy.first
-	task := cmp.Or(p.Claim(), p.Hold.Task)
+	task := p.turn()
 	switch {
 	case p.Unreachable && p.For >= YieldAfter:
 		return fmt.Sprintf("%s had the turn, and has not answered for %s; if it does not come back, look at its console", p.Name, p.For.Round(time.Second))

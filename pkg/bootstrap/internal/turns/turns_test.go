@@ -64,6 +64,8 @@ func TestDecide(t *testing.T) {
 		{"an agent is on trial", reboot, 5, cast{"w6": {agentIs(member.AgentTrial)}}, "for its agent-upgrade", false},
 		{"an agent is upgraded first", reboot, 1, cast{"w6": {agentIs(member.AgentWaits)}}, "is upgraded first", true},
 		{"an agent waits for a reboot", member.TaskAgent, 1, cast{"w6": {in(reboot, member.UpkeepRunning)}}, "for its reboot", false},
+		{"also for its own", member.TaskAgent, 1, cast{"w5": {listed(reboot)}}, "its reboot is finished first", true},
+		{"workers do not delay a defragmentation", member.TaskDefrag, 1, cast{"w1": {firstRelease}, "w2": {secondRelease, silent(0)}}, "", false},
 		{"a dead holder keeps its slot", upgrade, 1, cast{"w6": {listed(upgrade), silent(time.Hour)}}, "w6 had the turn", false},
 		{"a rollback stops all", reboot, 5, cast{"w6": {in(upgrade, member.UpkeepRolledBack)}}, "w6 rolled", true},
 		{"also when that server is off", upgrade, 5, cast{"w6": {rolledBackInLedger, silent(time.Hour)}}, "w6 rolled", true},

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,7 +29,8 @@ type Unpacked struct {
 	Notary  Notary // of its agent CA
 }
 
-// snapshots are those of all servers, the newest first.
+// snapshots are those of all servers, the newest first. The revision decides, because a clock can
+// be wrong, and every restore continues above all earlier revisions.
 func (s *survey) snapshots() (all []Source) {
 	for _, h := range s.answers {
 		for _, one := range h.Snapshots {
@@ -39,7 +41,7 @@ func (s *survey) snapshots() (all []Source) {
 			all[i].On, all[i].names = append(all[i].On, h.Peer), append(all[i].names, h.Name)
 		}
 	}
-	slices.SortStableFunc(all, func(a, b Source) int { return b.Time.Compare(a.Time) })
+	slices.SortStableFunc(all, func(a, b Source) int { return cmp.Or(cmp.Compare(b.Revision, a.Revision), b.Time.Compare(a.Time)) })
 	return all
 }
 
@@ -94,7 +96,7 @@ func (s *survey) list(now time.Time) []string {
 	const most = 5 // of some thirty; a console has 24 lines
 	all := s.snapshots()
 	for _, one := range all[:min(most, len(all))] {
-		told = append(told, fmt.Sprintf("  %s, on %s: revision %d, %s old", one.Name(), strings.Join(one.names, ", "), one.Revision, now.Sub(one.Time).Round(time.Second)))
+		told = append(told, fmt.Sprintf("  %s, on %s: revision %d, %s", one.Name(), strings.Join(one.names, ", "), one.Revision, elapsed(now, one.Time, "old")))
 	}
 	if len(all) > most {
 		told = append(told, fmt.Sprintf("  %d older ones: bootstrap snapshot --list", len(all)-most))
@@ -105,9 +107,23 @@ func (s *survey) list(now time.Time) []string {
 	return told
 }
 
+// elapsed formats the age of a snapshot, followed by a word such as "old".
+func elapsed(now, saved time.Time, word string) string {
+	age := now.Sub(saved).Round(time.Second)
+	if age < 0 {
+		return "dated in the future (a clock is or was wrong)"
+	}
+	return fmt.Sprint(age, " ", word)
+}
+
+// countPatience keeps the count of changed objects, which is only advice, from delaying a restore.
+const countPatience = 20 * time.Second
+
 // loss tells what a restore from a snapshot loses.
 func (v *Voter) loss(ctx context.Context, from member.Snapshot) []string {
-	text := fmt.Sprintf("LOST: all changes since %s, %s ago", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), v.Now().Sub(from.Time).Round(time.Second))
+	text := fmt.Sprintf("LOST: all changes since %s, %s", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), elapsed(v.Now(), from.Time, "ago"))
+	ctx, cancel := context.WithTimeout(ctx, countPatience)
+	defer cancel()
 	if n, err := v.Server.Changed(ctx, from.Revision); err == nil {
 		text += fmt.Sprintf("; %d objects were made or changed since, events and leases not counted", n)
 	}

@@ -1,0 +1,32 @@
+package restore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// A wrong clock must not decide which snapshot is the newest.
+func TestSnapshotsAreOrderedByRevision(t *testing.T) {
+	future := member.Snapshot{SHA256: "future", Revision: 1_000, Time: noon.AddDate(0, 9, 0)}
+	recent := member.Snapshot{SHA256: "recent", Revision: 90_000_000, Time: noon.Add(-time.Hour)}
+	restored := member.Snapshot{SHA256: "restored", Revision: election.Life{Number: 1}.Revision() + 5, Time: noon.AddDate(-1, 0, 0)}
+	var worker heard
+	for want, all := range map[string][]member.Snapshot{"recent": {future, recent}, "restored": {future, recent, restored}} {
+		worker.Snapshots = all
+		s := survey{answers: []heard{worker}}
+		if from, err := s.best(); err != nil || from.SHA256 != want {
+			t.Errorf("%+v, %v, want %s", from, err, want)
+		}
+		if list := strings.Join(s.list(noon), "\n"); !strings.Contains(list, "revision 1000, dated in the future") {
+			t.Error(list)
+		}
+		s.own.Data, s.own.Etcd.Revision = true, 2_000
+		if _, err := s.best(); err == nil {
+			t.Error("the snapshot from the future hides that the survivor is stale")
+		}
+	}
+}

@@ -76,6 +76,12 @@ func (k Keys) With(others Keys) Keys {
 	return k
 }
 
+// DecryptOnly returns the same keys for an API server that must not encrypt with any of them.
+func (k Keys) DecryptOnly() Keys {
+	k.plain = !k.None()
+	return k
+}
+
 // Add adds a new key, which only decrypts.
 func (k Keys) Add() Keys {
 	number := 0

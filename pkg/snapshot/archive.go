@@ -151,6 +151,9 @@ func UnpackTo(file string, dirOf func(sha256 string) string, keys ...age.Identit
 	if err = errors.Join(err, os.MkdirAll(filepath.Dir(dir), 0o700), os.RemoveAll(part)); err == nil {
 		err = Unpack(file, part, keys...)
 	}
+	if err == nil {
+		err = syncTree(part) // a directory that a power loss left torn would be kept below
+	}
 	if err != nil {
 		return one, err
 	}
@@ -160,6 +163,20 @@ func UnpackTo(file string, dirOf func(sha256 string) string, keys ...age.Identit
 	one, err = readDescription(filepath.Join(dir, "snapshot.json"))
 	one.SHA256 = sum
 	return one, errors.Join(err, os.RemoveAll(part))
+}
+
+// syncTree returns when all files and directories below dir are on disk.
+func syncTree(dir string) error {
+	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Sync(), f.Close())
+	})
 }
 
 func extract(from io.Reader, dir string, keys ...age.Identity) error {

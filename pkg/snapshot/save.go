@@ -24,7 +24,7 @@ type Etcd interface {
 	// Stream writes the database, and its sha256 after it.
 	Stream(ctx context.Context, to io.Writer) error
 	// TestRestore restores the Database in layout.SnapshotWork into an empty directory, starts an
-	// etcd on that, and reads from it.
+	// etcd on that, and reads from it. It leaves some Secrets in secrets.json beside the Database.
 	TestRestore(ctx context.Context) error
 }
 
@@ -58,12 +58,16 @@ func (s Saver) Save(ctx context.Context, by string, restored time.Time) (one mem
 		return one, err
 	}
 	err = s.inWork(need, func(dir string) error {
+		keys, err := readKeyFile(s.Root)
+		if err != nil {
+			return err
+		}
 		// To the disk first: etcd's own file grows while a slow reader holds its transaction.
 		database := filepath.Join(dir, Database)
 		if _, _, err := writeSynced(database, func(w io.Writer) error { return s.Etcd.Stream(ctx, w) }); err != nil {
 			return err
 		}
-		err := errors.Join(checkDatabase(database), gather(dir, s.Root, besides), create(filepath.Join(dir, "snapshot.json"), bytes.NewReader(described)))
+		err = errors.Join(checkDatabase(database), gather(dir, s.Root, besides), keepEarlierKeys(dir, keys), create(filepath.Join(dir, "snapshot.json"), bytes.NewReader(described)))
 		if err == nil {
 			one, err = s.add(one, func(w io.Writer) error { return pack(w, dir, recipients) })
 		}
@@ -82,7 +86,7 @@ func (s Saver) recipients() ([]age.Recipient, error) {
 	return all, err
 }
 
-// TestRestore restores from a snapshot as it lies on the disk, and notes that this worked.
+// TestRestore restores a stored snapshot, decrypts Secrets with its keys, and records the success.
 func (s Saver) TestRestore(ctx context.Context, one member.Snapshot) error {
 	key, err := s.Key()
 	if err != nil {
@@ -98,6 +102,9 @@ func (s Saver) TestRestore(ctx context.Context, one member.Snapshot) error {
 			return err
 		}
 		if err := s.Etcd.TestRestore(ctx); err != nil {
+			return err
+		}
+		if err := verifySecrets(dir); err != nil {
 			return err
 		}
 		one.Restored = s.Now().UTC()

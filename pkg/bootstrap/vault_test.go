@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/encryption"
@@ -24,6 +25,7 @@ type vault struct {
 type keeper struct {
 	file, runs encryption.Keys
 	reads      time.Time // when it takes up what is in its file
+	stopped    bool      // for a restore
 }
 
 // encryptedCluster is what kubeadm keeps of a cluster that encrypts Secrets.
@@ -48,11 +50,17 @@ func (w *world) shareEncryption() {
 	if w.book.configMaps == nil {
 		w.book.configMaps = map[string]versioned{}
 	}
-	w.book.configMaps[kubeadmConfig] = versioned{map[string]string{clusterConfiguration: encryptedCluster}, 1}
+	if !w.sharesEncryption() {
+		w.book.configMaps[kubeadmConfig] = versioned{map[string]string{clusterConfiguration: encryptedCluster}, 1}
+	}
+}
+
+func (w *world) sharesEncryption() bool {
+	return strings.Contains(w.book.configMaps[kubeadmConfig].data[clusterConfiguration], layout.Encryption)
 }
 
 func (v *vault) join(s *testServer, k encryption.Keys) {
-	if encrypts := s.world.book.configMaps[kubeadmConfig].data[clusterConfiguration] == encryptedCluster; encrypts == k.None() {
+	if encrypts := s.world.sharesEncryption(); encrypts == k.None() {
 		s.world.t.Errorf("%s joins with the keys %v of a cluster that encrypts: %t", s.name, k, encrypts)
 	}
 	if v.on == nil {
@@ -68,7 +76,7 @@ func (v *vault) look(w *world) {
 			k.runs = k.file
 		}
 		for secret, key := range v.secrets {
-			if !k.runs.Reads(key) {
+			if !k.stopped && !k.runs.Reads(key) {
 				w.t.Errorf("the API server of %s cannot read the Secret %s, which %s encrypted: it has %v", name, secret, key, k.runs)
 			}
 		}
@@ -105,9 +113,7 @@ func (f fakeEncryption) EncryptionLoaded(context.Context) (bool, error) {
 func (f fakeEncryption) SetEncryptionKeys(_ context.Context, k encryption.Keys) error {
 	_, own, end := f.open()
 	defer end()
-	if own.file.None() {
-		f.s.world.shareEncryption()
-	}
+	f.s.world.shareEncryption()
 	own.file, own.reads = k, time.Now().Add(40*time.Second)
 	return nil
 }

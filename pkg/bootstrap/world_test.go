@@ -323,7 +323,7 @@ func (s *testServer) Receiver() ([]byte, error)            { return []byte(s.ins
 func (s *testServer) Seal(_, plain []byte) ([]byte, error) { return plain, nil }
 func (s *testServer) Open(sealed []byte) ([]byte, error)   { return sealed, nil }
 func (s *testServer) Lead(pinned string) error {
-	if pinned != "agent-ca-of-"+s.name {
+	if pinned != "agent-ca-of-"+s.name && !s.signs.Load() { // else it has adopted that CA
 		return errors.New("another server's agent CA")
 	}
 	s.signs.Store(true)

@@ -49,7 +49,7 @@ func UpgradeProblem(from, to string) string {
 	case !known || !right || was.Major != is.Major || is.Minor-was.Minor == 0 || is.Minor-was.Minor == 1:
 		return ""
 	case is.Compare(was) < 0:
-		return fmt.Sprintf("the cluster runs Kubernetes %s, and a cluster does not go back to an earlier minor version, such as that of %s; only a restore from a snapshot of that time brings it back", from, to)
+		return fmt.Sprintf("the cluster runs Kubernetes %s, and a cluster does not go back to an earlier minor version, such as that of %s; a restore does not downgrade servers either, so keep the version that runs", from, to)
 	}
 	return fmt.Sprintf("the cluster runs Kubernetes %s, and %s would skip a minor version: upgrade it to v%d.%d first", from, to, was.Major, was.Minor+1)
 }

@@ -49,7 +49,7 @@ func TestUpgradeProblem(t *testing.T) {
 		{"v1.36.8", "v1.36.3", ""}, // a patch may go back
 		{"v1.36.8", "v1.37.1", ""},
 		{"v1.35.8", "v1.37.1", "the cluster runs Kubernetes v1.35.8, and v1.37.1 would skip a minor version: upgrade it to v1.36 first"},
-		{"v1.37.1", "v1.36.8", "the cluster runs Kubernetes v1.37.1, and a cluster does not go back to an earlier minor version, such as that of v1.36.8; only a restore from a snapshot of that time brings it back"},
+		{"v1.37.1", "v1.36.8", "the cluster runs Kubernetes v1.37.1, and a cluster does not go back to an earlier minor version, such as that of v1.36.8; a restore does not downgrade servers either, so keep the version that runs"},
 		{"", "v1.36.8", ""},
 	} {
 		if got := UpgradeProblem(row.from, row.to); got != row.want {

@@ -86,28 +86,52 @@ func (k *Kubeadm) EncryptionKeys() (keys encryption.Keys, serves bool, err error
 }
 
 // SetEncryptionKeys gives the API server of this server other keys, which it reads within
-// a minute. One that had none starts anew, and those of later control planes will have
-// them, too.
+// a minute. One that had none restarts, and those of later control planes will have them, too.
 func (k *Kubeadm) SetEncryptionKeys(ctx context.Context, keys encryption.Keys) error {
+	if _, err := os.Stat(k.path(layout.APIServer)); err != nil {
+		return fmt.Errorf("reading how the API server runs: %w", err)
+	}
+	// Every time, because a restore may have removed the flags; first, while the API server answers.
+	share := func(configuration *yaml.Node) (bool, error) { return withExtraArgs(configuration, encryptionFlags) }
+	if err := k.reconfigure(ctx, share); err != nil {
+		return err
+	}
+	return Restorer{Kubeadm: k}.AdoptKeys(keys)
+}
+
+// enableEncryption adds the flags to the API server's manifest, if there is one, and to the copy
+// that an unfinished upgrade would roll back to.
+func (k *Kubeadm) enableEncryption() error {
+	upgrades := &Upgrades{Kubeadm: k}
+	if f, _ := upgrades.read(); f != nil && f.Former[layout.APIServer] != nil { // nothing rolls back from an unreadable file
+		former, err := withEncryption(f.Former[layout.APIServer])
+		if err == nil && former != nil {
+			f.Former[layout.APIServer] = former
+			err = upgrades.write(*f)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	manifest, err := os.ReadFile(k.path(layout.APIServer))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("reading how the API server runs: %w", err)
 	}
-	if err := k.putEncryption(keys); err != nil {
-		return err
-	}
-	file, err := argumentOf(manifest, encryption.ConfigFlag)
-	if err != nil || file != "" {
-		return err
-	}
-	if manifest, err = withArguments(manifest, encryptionFlags); err != nil {
-		return err
-	}
-	share := func(configuration *yaml.Node) (bool, error) { return withExtraArgs(configuration, encryptionFlags) }
-	if err := k.reconfigure(ctx, share); err != nil { // while the API server answers
+	if manifest, err = withEncryption(manifest); err != nil || manifest == nil {
 		return err
 	}
 	return k.put(layout.APIServer, manifest, 0o600)
+}
+
+// withEncryption returns the manifest with muster's flags, or nil if it already has a provider.
+func withEncryption(manifest []byte) ([]byte, error) {
+	if file, err := argumentOf(manifest, encryption.ConfigFlag); err != nil || file != "" {
+		return nil, err
+	}
+	return withArguments(manifest, encryptionFlags)
 }
 
 // loadedConfig is the metric by which an API server of Kubernetes 1.34 and later says which

@@ -1,7 +1,6 @@
 package kubeadm
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/layout"
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // Restorer replaces the data of this server's etcd.
@@ -40,7 +38,8 @@ func (r Restorer) Stop(ctx context.Context) error {
 	if !etcdInPlace(k.Root) {
 		return fmt.Errorf("%s does not keep etcd's data in %s, and muster replaces no other: move it back there", etcdManifest, layout.EtcdData)
 	}
-	if err := errors.Join(k.Units.Stop(ctx, layout.UnitKubelet), k.Units.Start(ctx, layout.UnitContainerd)); err != nil {
+	// An upgrade that loses its etcd would put its own backup in place of the restored data.
+	if err := errors.Join(k.Units.Stop(ctx, layout.UnitKubeadmUpgrade), k.Units.Stop(ctx, layout.UnitKubelet), k.Units.Start(ctx, layout.UnitContainerd)); err != nil {
 		return err
 	}
 	var all errgroup.Group
@@ -71,11 +70,19 @@ func (r Restorer) order(ctx context.Context, o EtcdOrder) error {
 // Unpacked is where the snapshot for a life lies, with the files of the server that saved it.
 func Unpacked(sha256 string) string { return filepath.Join(layout.RestoreWork, filepath.Base(sha256)) }
 
+// databaseOf is the database that a life begins with.
+func databaseOf(life election.Life) string {
+	if life.Snapshot == "" {
+		return etcdDatabase
+	}
+	return Unpacked(life.Snapshot) + "/etcd.db"
+}
+
 // Restore gives etcd the data with which a life begins, and moves what it had to aside.
 func (r Restorer) Restore(ctx context.Context, life election.Life, aside string) (err error) {
-	k, o, manifest := r.Kubeadm, EtcdOrder{Aside: aside, Database: etcdDatabase, Life: life}, etcdManifest
+	k, o, manifest := r.Kubeadm, EtcdOrder{Aside: aside, Database: databaseOf(life), Life: life}, etcdManifest
 	if life.Snapshot != "" {
-		if o.Database = Unpacked(life.Snapshot) + "/etcd.db"; !HasEtcd(k.Root) {
+		if !HasEtcd(k.Root) {
 			manifest = Unpacked(life.Snapshot) + etcdManifest
 		}
 		if err := r.addKeys(life); err != nil {
@@ -104,31 +111,8 @@ func (r Restorer) addKeys(life election.Life) error {
 	if err = errors.Join(err, unread); err != nil || then.None() {
 		return err
 	}
-	return r.Kubeadm.putEncryption(now.With(then))
+	return r.AdoptKeys(now.With(then))
 }
 
 // Version is that of Kubernetes in the snapshot for a life.
 func (r Restorer) Version(life election.Life) string { return r.saved(life).apiServerVersion() }
-
-// Rebuild makes a new server a control plane around its restored etcd. It counts as a join, and
-// leaves out what kubeadm would write into a new cluster.
-func (r Restorer) Rebuild(ctx context.Context, n plan.Node, life election.Life) error {
-	k, saved := *r.Kubeadm, r.saved(life)
-	bundle, err := saved.Authorities()
-	if err == nil {
-		err = k.AdoptAuthorities(bundle, saved.NodeCA())
-	}
-	a, unread := ReadAuthorities(k.authorityDir())
-	keys, unknown := k.encryptionFile()
-	if err := cmp.Or(err, unread, unknown); err != nil {
-		return err
-	}
-	spec := &k.Cluster.Spec.Kubernetes
-	spec.Version, spec.EncryptSecrets = r.Version(life), !keys.None()
-	spec.SkipPhases = append([]string{"upload-config", "upload-certs", "bootstrap-token", "addon", "show-join-command"}, spec.SkipPhases...)
-	return k.execute(ctx, run{
-		step: Finish, journal: StepJoin, unit: layout.UnitKubeadmRestore, file: layout.RestoreConfig,
-		prepare: func() ([]byte, error) { return k.prepareInit(n, a, Finish) },
-		verify:  func(ctx context.Context) error { return k.registered(ctx, layout.AdminConf, k.server(n), n.Name) },
-	})
-}

@@ -1,11 +1,13 @@
 package kubeadm
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -46,6 +48,21 @@ func upgradeConfig(k cluster.Kubernetes, version string, etcd bool, perComponent
 	limits := generous
 	limits.UpgradeManifests = perComponent.String()
 	return documents(upgradeConfiguration{APIVersion: apiVersion, Kind: "UpgradeConfiguration", Apply: apply, Node: work, Timeouts: limits})
+}
+
+// shareEssentials makes sure that the manifests which kubeadm is about to write from kubeadm-config
+// keep this server's encryption flags and quota. An upgrade that a restore interrupted may resume
+// before the restore has put them back.
+func (u *Upgrades) shareEssentials(ctx context.Context) error {
+	apiServer, _ := u.settingsOf(apiServerPod) // a worker has neither
+	etcd, _ := u.settingsOf(etcdPod)
+	if len(apiServer.args[encryption.ConfigFlag])+len(etcd.args[backendQuotaFlag]) == 0 {
+		return nil
+	}
+	if err := u.reconfigure(ctx, u.withEssentials); err != nil {
+		return hindered{err}
+	}
+	return nil
 }
 
 // upgradeEnv says which kubeadm the unit runs, and what it does. The first control plane

@@ -1,0 +1,188 @@
+package kubeadm
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/layout"
+)
+
+// Reconcile returns kubeadm's ClusterConfiguration with what this control plane runs: a version,
+// unless that is empty, the encryption flags and etcd's quota. On the server that has just restored
+// a life, it also adds what changed in the manifests after the snapshot was saved.
+func (r Restorer) Reconcile(configuration, version string, life election.Life) (string, error) {
+	edits := []edit{r.Kubeadm.withEssentials, withVersion(version)}
+	if life.Snapshot != "" {
+		edits = append(edits, r.withChangesSince(life), r.Kubeadm.withoutUnusedEncryption, func(c *yaml.Node) (bool, error) {
+			return withCertSANs(c, names(InitInput{Cluster: r.Kubeadm.Cluster}))
+		})
+	}
+	text, err := edited([]byte(configuration), allOf(edits...))
+	if err != nil || text == nil {
+		return configuration, err
+	}
+	return string(text), nil
+}
+
+func allOf(edits ...edit) edit {
+	return func(configuration *yaml.Node) (changed bool, err error) {
+		for _, e := range edits {
+			one, err := e(configuration)
+			if err != nil {
+				return false, err
+			}
+			changed = changed || one
+		}
+		return changed, nil
+	}
+}
+
+func withVersion(version string) edit {
+	return func(configuration *yaml.Node) (bool, error) {
+		if version == "" {
+			return false, nil
+		}
+		stored := child(configuration, "kubernetesVersion", yaml.ScalarNode)
+		if stored == nil {
+			return false, errors.New("kubernetesVersion is not a string")
+		}
+		changed := stored.Value != version
+		stored.SetString(version)
+		return changed, nil
+	}
+}
+
+// withEssentials adds the settings of this server without which a control plane that kubeadm
+// configures could not read Secrets, or would stop all writes with a NOSPACE alarm.
+func (k *Kubeadm) withEssentials(configuration *yaml.Node) (bool, error) {
+	apiServer, errAPIServer := k.settingsOf(apiServerPod)
+	etcd, errEtcd := k.settingsOf(etcdPod)
+	stored, errStored := etcdPod.configured(configuration)
+	if err := errors.Join(errAPIServer, errEtcd, errStored); err != nil {
+		return false, err
+	}
+	var encrypt, quota settings
+	if slices.Contains(apiServer.args[encryption.ConfigFlag], layout.Encryption) {
+		encrypt = apiServer.only(encryption.ConfigFlag, encryption.ReloadFlag)
+	}
+	if backendQuota(etcd.args[backendQuotaFlag]) > backendQuota(valuesOf(stored.ExtraArgs, backendQuotaFlag)) && len(etcd.args[backendQuotaFlag]) > 0 {
+		quota = etcd.only(backendQuotaFlag)
+	}
+	// A provider that an operator is rolling out by hand is already in the ConfigMap, and stays.
+	if other, _ := apiServerPod.configured(configuration); len(valuesOf(other.ExtraArgs, encryption.ConfigFlag)) > 0 {
+		encrypt = settings{}
+	}
+	return allOf(merging(apiServerPod, settings{}, encrypt), merging(etcdPod, settings{}, quota))(configuration)
+}
+
+func merging(p staticPod, was, is settings) edit {
+	return func(configuration *yaml.Node) (bool, error) { return p.merge(configuration, was, is) }
+}
+
+// withoutUnusedEncryption removes muster's encryption flags if this server has no keys. A snapshot
+// has that state if it was saved while encryption was being enabled.
+func (k *Kubeadm) withoutUnusedEncryption(configuration *yaml.Node) (bool, error) {
+	running, errRunning := k.settingsOf(apiServerPod)
+	stored, errStored := apiServerPod.configured(configuration)
+	if err := errors.Join(errRunning, errStored); err != nil || len(running.args[encryption.ConfigFlag]) > 0 || !slices.Contains(stored.ExtraArgs, encryptionFlags[0]) {
+		return false, err
+	}
+	was := settings{args: map[string][]string{}}
+	for _, a := range encryptionFlags {
+		was.args[a.Name] = []string{a.Value}
+	}
+	return apiServerPod.merge(configuration, was, settings{})
+}
+
+// withChangesSince repeats the changes between the snapshot's manifests and this server's. Flags
+// that are the same in both were not rewound, and may be meant for the manifests only.
+func (r Restorer) withChangesSince(life election.Life) edit {
+	return func(configuration *yaml.Node) (bool, error) {
+		var edits []edit
+		for _, p := range staticPods {
+			was, errWas := r.saved(life).settingsOf(p)
+			is, errIs := r.Kubeadm.settingsOf(p)
+			if err := errors.Join(errWas, errIs); err == nil {
+				edits = append(edits, merging(p, was, is))
+			} else if !errors.Is(err, fs.ErrNotExist) { // kubeadm moves a manifest away while it upgrades it
+				return false, err
+			}
+		}
+		return allOf(edits...)(configuration)
+	}
+}
+
+// Reopen undoes what else the restored data has rewound: a NOSPACE alarm that was active, and the
+// CA certificates that joining servers and a renewal read from ConfigMaps.
+func (r Restorer) Reopen(ctx context.Context, life election.Life) (renewedCAs []byte, err error) {
+	g, err := r.Kubeadm.etcdGateway()
+	if err != nil {
+		return nil, err
+	}
+	defer g.client.CloseIdleConnections()
+	if err := g.clearRestoredAlarms(ctx); err != nil {
+		return nil, err
+	}
+	if renewedCAs, err = r.renewedCAs(life); err != nil || renewedCAs == nil {
+		return nil, err
+	}
+	return renewedCAs, CARenewal{Kubeadm: r.Kubeadm}.publish(ctx)
+}
+
+// clearRestoredAlarms disarms NOSPACE. Alarms are part of the database, so they outlive the members
+// that raised them. etcd raises a new one if it is still full.
+func (g etcdGateway) clearRestoredAlarms(ctx context.Context) error {
+	const path = "/v3/maintenance/alarm"
+	var active struct{ Alarms []map[string]string }
+	if err := g.ask(ctx, path, map[string]string{"action": "GET"}, &active); err != nil {
+		return err
+	}
+	for _, alarm := range active.Alarms {
+		if alarm["alarm"] != "NOSPACE" {
+			continue
+		}
+		alarm["action"] = "DEACTIVATE"
+		if err := g.ask(ctx, path, alarm, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// renewedCAs returns this server's CA certificates if they were renewed after the snapshot.
+func (r Restorer) renewedCAs(life election.Life) ([]byte, error) {
+	if life.Snapshot == "" {
+		return nil, nil
+	}
+	var certificates [][]byte
+	for _, p := range pairs {
+		cert, err := os.ReadFile(r.Kubeadm.path(filepath.Join(layout.KubernetesPKI, p.cert)))
+		if err != nil {
+			return nil, fmt.Errorf("reading a CA certificate: %w", err)
+		}
+		certificates = append(certificates, cert)
+	}
+	if all := bytes.Join(certificates, nil); (CARenewal{Kubeadm: r.saved(life)}).Newer(all) {
+		return all, nil
+	}
+	return nil, nil
+}
+
+// AdoptKeys gives this server's API server the Secrets encryption keys, and the flags to use them.
+// Unlike SetEncryptionKeys it does not need the Kubernetes API.
+func (r Restorer) AdoptKeys(keys encryption.Keys) error {
+	if err := r.Kubeadm.putEncryption(keys); err != nil {
+		return err
+	}
+	return r.Kubeadm.enableEncryption()
+}

@@ -234,7 +234,7 @@ func (u *Upgrades) kubeadmFailed(ctx context.Context, f *upgradeFile, err error)
 }
 
 func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) error {
-	if err := u.layFiles(n, nil); err != nil {
+	if err := cmp.Or(u.layFiles(n, nil), u.shareEssentials(ctx)); err != nil {
 		return err
 	}
 	etcd, err := u.etcdChanges(ctx, f.To)

@@ -40,6 +40,9 @@ func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told
 	if err = a.alive(a.order.From != ""); err == nil {
 		err = a.open(ctx)
 	}
+	if checker, ok := v.Server.(Checker); ok && err == nil {
+		err = checker.CheckRestore(a.life)
+	}
 	if err == nil {
 		err = a.weigh(yes)
 	}

@@ -1,10 +1,12 @@
 package restore
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -28,5 +30,19 @@ func TestSnapshotsAreOrderedByRevision(t *testing.T) {
 		if _, err := s.best(); err == nil {
 			t.Error("the snapshot from the future hides that the survivor is stale")
 		}
+	}
+}
+
+// tooSmall is a server on which no restore can work.
+type tooSmall struct{ *server }
+
+func (tooSmall) CheckRestore(election.Life) error { return errors.New("the database fills the quota") }
+
+func TestImpossibleRestoreStopsNothing(t *testing.T) {
+	cp1 := newRack(t).servers["cp1"]
+	cp1.Server = tooSmall{cp1}
+	_, err := cp1.Order(t.Context(), agent.RestoreOrder{Dead: []string{"cp2", "cp3"}}, true)
+	if err == nil || !strings.Contains(err.Error(), "fills the quota") || cp1.stopped.Load() || must(cp1.State()).Life.Number != 0 {
+		t.Errorf("%v; etcd stopped: %t", err, cp1.stopped.Load())
 	}
 }

@@ -31,6 +31,11 @@ type Server interface {
 	Changed(ctx context.Context, since int64) (int, error)
 }
 
+// Checker is a Server that can tell before the order why a restore cannot work on it.
+type Checker interface {
+	CheckRestore(life election.Life) error
+}
+
 // Voter is a server's part in the vote. Those without a vote answer too.
 type Voter struct {
 	Files

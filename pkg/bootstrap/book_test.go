@@ -29,6 +29,8 @@ type book struct {
 	spec       *member.Spec // of the directory
 	configMaps map[string]versioned
 	vault      vault
+	archives   map[string]*archive // by sha256
+	disks      string              // the directory with each instance's files, once needed
 
 	founded    time.Time
 	admissions []member.Admission
@@ -76,9 +78,13 @@ func (f fakeDirectory) Start(ctx context.Context, run DirectoryRun) error {
 	}
 	if run.Make && run.Generation != w.book.generation {
 		w.book.generation, w.book.lost = run.Generation, false
+		w.rows, w.holder = nil, "" // a new generation has only what Kubernetes mirrors
 		w.book.made = append(w.book.made, fmt.Sprintf("%d by %s", run.Generation, f.s.name))
 		for _, r := range plan.RestoreRecords(slices.Collect(maps.Values(w.book.mirror)), nil) {
 			if r.Removed {
+				if !slices.Contains(w.graves.expelled, r.Inst) {
+					w.graves.expelled = append(w.graves.expelled, r.Inst)
+				}
 				continue
 			}
 			w.rows = append(w.rows, member.Member{Inst: r.Inst, HW: r.HW, Name: r.Name, Address: r.Address, Role: r.Role, Phase: member.Ready, Epoch: run.Epoch})
@@ -222,7 +228,7 @@ func (f fakeDirectory) Restore(_ context.Context, records []member.Record) error
 	w, end, err := f.open()
 	defer end()
 	for _, r := range records {
-		if err == nil && r.Inst != w.removed && !slices.ContainsFunc(w.rows, func(m member.Member) bool { return m.Inst == r.Inst }) {
+		if err == nil && r.Inst != w.removed && !r.Removed && !slices.ContainsFunc(w.rows, func(m member.Member) bool { return m.Inst == r.Inst || m.Name == r.Name }) {
 			w.rows = append(w.rows, member.Member{Inst: r.Inst, HW: r.HW, Name: r.Name, Address: r.Address, Role: r.Role, Epoch: w.book.epoch})
 			w.bound[r.Inst] = r.Key
 		}

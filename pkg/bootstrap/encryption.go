@@ -37,6 +37,7 @@ type encryptionServer struct {
 	turning sync.Mutex // and one look at those of all
 	known   map[string]encryption.Keys
 	rewrite rewriting
+	lived   uint64      // the life of etcd that rewrite belongs to
 	others  atomic.Bool // another control plane does the steps, and rewrite may be out of date
 }
 
@@ -47,6 +48,16 @@ func sumOf(keys encryption.Keys) (string, error) {
 	}
 	data, err := keys.Configuration()
 	return fmt.Sprintf("%x", sha256.Sum256(data)), err
+}
+
+// life is the number of restores so far. It is an error while this server takes part in one, because
+// the restore decides which keys the server needs.
+func (s *encryptionServer) life() (uint64, error) {
+	vote, err := s.fabric.Restore.State()
+	if err == nil && (vote.Stopped || s.board.read().Restore != "") {
+		err = fmt.Errorf("%s is taking part in a restore of etcd; run the command again when bootstrap status no longer shows it: %w", s.self.Node.Name, agent.ErrNotReady)
+	}
+	return vote.Life.Number, err
 }
 
 // controlPlane refuses callers that are none.
@@ -85,6 +96,9 @@ func (s *encryptionServer) Encryption(ctx context.Context, from agent.Caller, r 
 // state is how this server's API server encrypts Secrets.
 func (s *encryptionServer) state(ctx context.Context) (agent.EncryptionReply, encryption.Keys, error) {
 	var reply agent.EncryptionReply
+	if _, err := s.life(); err != nil {
+		return reply, encryption.Keys{}, err
+	}
 	keys, serves, err := s.encryption.EncryptionKeys()
 	if err != nil {
 		return reply, keys, err
@@ -122,6 +136,9 @@ func (s *encryptionServer) SetEncryption(ctx context.Context, from agent.Caller,
 func (s *encryptionServer) set(ctx context.Context, keys encryption.Keys, was string) error {
 	s.setting.Lock()
 	defer s.setting.Unlock()
+	if _, err := s.life(); err != nil {
+		return err
+	}
 	have, _, err := s.encryption.EncryptionKeys()
 	if err != nil {
 		return err
@@ -158,16 +175,22 @@ func openKeys(t Trust, sealed []byte) (encryption.Keys, error) {
 // the control plane that gave the token. It has the turn to join, in which nobody
 // exchanges them.
 func (n *nodeBuilder) encryptionKeys(ctx context.Context, from agent.Peer) (encryption.Keys, error) {
-	public, err := n.fabric.Trust.Receiver()
+	keys, err := n.fetchKeys(ctx, from)
+	if err == nil && keys.None() {
+		err = errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no key for them: on a control plane, run bootstrap rotate encryption --yes")
+	}
+	return keys, err
+}
+
+// fetchKeys gets the Secrets encryption keys of another control plane, which may have none.
+func (s *session) fetchKeys(ctx context.Context, from agent.Peer) (encryption.Keys, error) {
+	public, err := s.fabric.Trust.Receiver()
 	if err != nil {
 		return encryption.Keys{}, err
 	}
-	reply, err := n.fabric.Calls.Encryption(ctx, from, agent.EncryptionRequest{PublicKey: public})
-	if err != nil {
+	reply, err := s.fabric.Calls.Encryption(ctx, from, agent.EncryptionRequest{PublicKey: public})
+	if err != nil || len(reply.Sealed) == 0 {
 		return encryption.Keys{}, err
 	}
-	if len(reply.Sealed) == 0 {
-		return encryption.Keys{}, errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no key for them: on a control plane, run bootstrap rotate encryption --yes")
-	}
-	return openKeys(n.fabric.Trust, reply.Sealed)
+	return openKeys(s.fabric.Trust, reply.Sealed)
 }

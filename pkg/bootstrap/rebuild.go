@@ -97,6 +97,10 @@ func (r *rebuilder) restoreData(ctx context.Context, life election.Life) error {
 // handOver tells Kubernetes who joined and who was removed after its data was saved, and takes
 // the right to make the directory from that.
 func (r *rebuilder) handOver(ctx context.Context, life election.Life) error {
+	d := r.fence.read()
+	if d.Leader.CAHash == "" { // a Lease without it would count as another cluster's for good
+		return errors.New("the agent has only just started, and has not read the cluster's CA yet")
+	}
 	authority := r.directory.authority
 	lease, _, err := authority.Lease(ctx)
 	if err != nil || lease.Generation >= life.Generation() {
@@ -117,7 +121,6 @@ func (r *rebuilder) handOver(ctx context.Context, life election.Life) error {
 	if err = errors.Join(err, authority.Mirror(ctx, records)); err != nil {
 		return err
 	}
-	d := r.fence.read()
 	_, err = authority.WriteLease(ctx, plan.Lease{CAHash: d.Leader.CAHash, Epoch: d.Epoch, Generation: life.Generation(), Holder: r.self.Inst, Version: lease.Version})
 	wake(r.directory.news)
 	return err

@@ -46,6 +46,8 @@ type lives struct {
 	doing   string // as status says it
 	since   time.Time
 	halted  uint64 // for this life
+
+	compared time.Time // kubeadm-config, with what runs
 }
 
 // Restore is an operator's order.
@@ -136,6 +138,11 @@ func (l *lives) step(ctx context.Context) (doing string, err error) {
 		}
 	}
 	l.resumed = s.Slot()
+	if plane {
+		if err := l.repairConfiguration(ctx); err != nil {
+			l.log.Debug("comparing kubeadm-config with this control plane", "error", err) // the API server may be down for hours
+		}
+	}
 	return "", nil
 }
 
@@ -207,6 +214,9 @@ func (l *lives) restore(ctx context.Context, life election.Life) (doing string, 
 	if l.kubernetes.Healthy(ctx) != nil {
 		return "etcd is restored, and the API server starts; if that takes minutes, see crictl ps -a", nil
 	}
+	if err := l.reconcile(ctx, life); err != nil {
+		return "the API server answers, and kubeadm-config is being updated", err
+	}
 	if err := l.rebuilder.handOver(ctx, life); err != nil || !l.directory.serves(life.Generation()) {
 		return "the API server answers, and the directory is rebuilt", err
 	}
@@ -217,6 +227,14 @@ func (l *lives) restore(ctx context.Context, life election.Life) (doing string, 
 // worked: it may be needed for the next try. etcdRepair then has it join.
 func (l *lives) yield(ctx context.Context, life election.Life) (doing string, err error) {
 	if l.halted != life.Number && l.joinedUnaware(ctx, life) {
+		// Its API server already serves the restored data, possibly without the keys for it.
+		restorer := slices.DeleteFunc(l.controlPlanes(election.Decree{}), func(p agent.Peer) bool { return p.Inst != life.Inst })
+		if len(restorer) == 0 {
+			return "", nil
+		}
+		if err := l.takeKeys(ctx, restorer); err != nil {
+			return "it is fetching the Secrets encryption keys from " + life.Name, err
+		}
 		return "", nil
 	}
 	doing = fmt.Sprintf("%s has restored etcd without this server. It keeps its kubelet down, and joins anew by itself once it reaches a control plane that works; if that takes minutes, see docs/restore.md", life.Name)
@@ -230,7 +248,7 @@ func (l *lives) yield(ctx context.Context, life election.Life) (doing string, er
 		}
 		return doing, l.registration.claimAgain(ctx, d)
 	}
-	if err = l.takeKeys(ctx, d); err == nil {
+	if err = l.takeKeys(ctx, l.controlPlanes(d)); err == nil {
 		err = l.hands.SetAside(ctx, asideFor(life))
 	}
 	if err != nil {
@@ -251,19 +269,20 @@ func (l *lives) joinedUnaware(ctx context.Context, life election.Life) bool {
 }
 
 // takeKeys gives the API server the keys of Secrets that the restored data needs.
-func (l *lives) takeKeys(ctx context.Context, d election.Decree) error {
-	if own, _, _ := l.encryption.EncryptionKeys(); own.None() { // or they are not muster's
+func (l *lives) takeKeys(ctx context.Context, from []agent.Peer) error {
+	own, _, foreign := l.encryption.EncryptionKeys()
+	if foreign != nil { // muster does not manage them
 		return nil
 	}
-	return l.askControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
+	return askOne(ctx, from, func(ctx context.Context, p agent.Peer) error {
 		if s, err := l.fabric.Calls.Status(ctx, p); err != nil || s.Phase != member.Ready || s.Restore != "" {
 			return cmp.Or(err, fmt.Errorf("%s is not ready", s.Name))
 		}
-		keys, err := l.node.encryptionKeys(ctx, p)
+		keys, err := l.fetchKeys(ctx, p)
 		if err != nil {
 			return err
 		}
-		return l.encryption.SetEncryptionKeys(ctx, keys)
+		return l.adoptKeys(ctx, own, keys)
 	})
 }
 

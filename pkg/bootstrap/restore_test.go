@@ -13,7 +13,6 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // fakeRestore has a vote that tests set; pkg/restore tests the real one.
@@ -31,17 +30,19 @@ func (f fakeRestore) Order(_ context.Context, o agent.RestoreOrder, _ bool) ([]s
 func (f fakeRestore) Stop(context.Context) error { return f.do("stop", func(*upkept) {}) }
 func (f fakeRestore) Discard() error             { return nil }
 func (f fakeRestore) SetAside(context.Context, string) error {
-	return f.do("aside", func(u *upkept) { u.differs, u.etcdLost = "", true })
+	return f.do("aside", func(u *upkept) {
+		u.differs, u.etcdLost = "", true
+		f.s.startAPIServer()
+	})
 }
-func (f fakeRestore) Restore(context.Context, election.Life, string) error {
+func (f fakeRestore) Restore(ctx context.Context, life election.Life, aside string) error {
 	if f.get().noRoom {
 		return errors.New("no space left")
 	}
-	return f.do("restore", func(*upkept) {})
-}
-func (f fakeRestore) Saved(election.Life) (Saved, error) { return Saved{}, errors.ErrUnsupported }
-func (f fakeRestore) Rebuild(context.Context, plan.Node, election.Life) error {
-	return errors.ErrUnsupported
+	if err := f.rewind(ctx, life, aside); err != nil {
+		return err
+	}
+	return f.do("restore", func(*upkept) { f.s.startAPIServer() })
 }
 
 func (f fakeUpkeep) FullDisk() string { return "" }

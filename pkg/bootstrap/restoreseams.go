@@ -5,6 +5,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -33,6 +34,19 @@ type Restorer interface {
 	Rebuild(ctx context.Context, n plan.Node, life election.Life) error
 	// Discard removes unpacked snapshots, but for one that is being restored.
 	Discard() error
+}
+
+// RestoreReconciler is a Restorer that also repairs what a restore rewinds besides the cluster's
+// objects. Each method may be called again.
+type RestoreReconciler interface {
+	// Reopen lets the restored etcd take writes, and returns the CA certificates if they were
+	// renewed after the snapshot.
+	Reopen(ctx context.Context, life election.Life) (renewedCAs []byte, err error)
+	// Reconcile returns kubeadm's ClusterConfiguration with the settings of this server, and with
+	// version unless that is empty. life is zero outside a restore.
+	Reconcile(configuration, version string, life election.Life) (string, error)
+	// AdoptKeys sets the Secrets encryption keys of an API server that may be stopped.
+	AdoptKeys(keys encryption.Keys) error
 }
 
 // Saved is what a control plane knew when it saved a snapshot.

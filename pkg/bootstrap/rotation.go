@@ -191,8 +191,12 @@ func (s *encryptionServer) beginRotation(ctx context.Context, holders []keyHolde
 
 // rotate does the next step, where all API servers run with what they have.
 func (s *encryptionServer) rotate(ctx context.Context, holders []keyHolder, keys []encryption.Keys) (Rotation, error) {
-	if s.others.Swap(false) {
-		s.rewrite = rewriting{}
+	life, err := s.life()
+	if err != nil {
+		return Rotation{}, err
+	}
+	if s.others.Swap(false) || life != s.lived { // a restore brings back Secrets with former keys
+		s.rewrite, s.lived = rewriting{}, life
 	}
 	rewritten := ""
 	if s.rewrite.done {

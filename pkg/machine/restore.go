@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap"
@@ -36,6 +37,12 @@ var restoreFiles = restore.Files{Root: "/", Write: durable.WriteFile}
 
 // restorer implements bootstrap.Restorer.
 type restorer struct{ kubeadm.Restorer }
+
+// Both are found by type assertion.
+var (
+	_ bootstrap.RestoreReconciler = restorer{}
+	_ restore.Checker             = restoreServer{}
+)
 
 func newRestorer(k *kubeadm.Kubeadm) restorer {
 	return restorer{kubeadm.Restorer{Kubeadm: k, Halt: containers().Halt}}
@@ -59,6 +66,18 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 	}
 	spec, err := readSpec(dir+layout.Spec, found.State.SpecID)
 	return bootstrap.Saved{Fence: *found.State, AgentCA: slices.Concat(cert, key), Keys: keys, Spec: spec, Members: restore.Files{Root: dir}.Members(), Kubernetes: r.Version(life)}, errors.Join(err, noCert, noKey)
+}
+
+func (r restorer) CheckRestore(life election.Life) error {
+	var disk unix.Statfs_t
+	err := unix.Statfs(layout.EtcdData, &disk)
+	if errors.Is(err, os.ErrNotExist) { // on a new server
+		err = unix.Statfs(filepath.Dir(layout.EtcdData), &disk)
+	}
+	if err != nil {
+		return fmt.Errorf("reading the free space of %s: %w", layout.EtcdData, err)
+	}
+	return r.Check(life, int64(disk.Bfree)*disk.Bsize) // etcd runs as root, which may use the reserve
 }
 
 func (r restorer) Discard() (err error) {

@@ -1,0 +1,134 @@
+package bootstrap
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// reconcileEvery is how often a control plane compares kubeadm-config with what it runs.
+const reconcileEvery = time.Minute
+
+// reconcile brings what the restored data has rewound into line with this server. It runs before
+// the directory is rebuilt, so no server joins with the rewound settings, and it is repeated until
+// the restore is recorded as done, so it survives a power loss.
+func (l *lives) reconcile(ctx context.Context, life election.Life) error {
+	hands, ok := l.hands.(RestoreReconciler)
+	if !ok {
+		return nil
+	}
+	renewed, err := hands.Reopen(ctx, life)
+	if err == nil && renewed != nil {
+		// Servers that the renewal had not reached yet read it from here.
+		err = l.editConfigMap(ctx, caMap, caKey, func(string) (string, error) { return string(renewed), nil })
+	}
+	if err != nil {
+		return err
+	}
+	runs, err := readRunning(ctx, l.directory.authority)
+	if err != nil {
+		return err
+	}
+	version, err := l.settledVersion(ctx)
+	if err != nil {
+		return err
+	}
+	if order, ordered := plan.UpgradeOf(l.cluster); ordered && order.Version == runs.Version && mustChange(version, l.cluster, plan.UpgradeState{}) {
+		version = "" // an upgrade has reached kubeadm-config, and will reach this server
+	}
+	return l.reconfigure(ctx, hands, version, life)
+}
+
+// settledVersion is that of this server's API server, or "" while an upgrade may still roll it back.
+func (l *lives) settledVersion(ctx context.Context) (string, error) {
+	upgrades := l.node.version.upgrades
+	last, err := upgrades.Last()
+	_, apiServer, unknown := upgrades.Versions(ctx)
+	if err = errors.Join(err, unknown); err != nil || last.Stage == plan.UpgradeKubeadm || last.Stage == plan.UpgradeBack {
+		return "", err
+	}
+	return apiServer, nil
+}
+
+// repairConfiguration covers restores that no agent reconciled: those done by hand, or by an earlier
+// release. It acts only on differences that cannot be an operator's change in progress.
+func (l *lives) repairConfiguration(ctx context.Context) error {
+	hands, ok := l.hands.(RestoreReconciler)
+	if !ok || time.Since(l.compared) < reconcileEvery {
+		return nil
+	}
+	l.compared = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, askEach)
+	defer cancel()
+	runs, err := readRunning(ctx, l.directory.authority)
+	if err != nil {
+		return err
+	}
+	version, err := l.settledVersion(ctx)
+	if err != nil {
+		return err
+	}
+	order, ordered := plan.UpgradeOf(l.cluster)
+	stored, known := plan.ParseVersion(runs.Version)
+	if own, _ := plan.ParseVersion(version); !ordered || order.Version != version || !known || stored.Compare(own) >= 0 {
+		version = ""
+	}
+	keys, _, _ := l.encryption.EncryptionKeys() // none if they are not muster's
+	if version == "" && (keys.Writes() == "" || runs.encrypts()) {
+		return nil
+	}
+	return l.reconfigure(ctx, hands, version, election.Life{})
+}
+
+func (l *lives) reconfigure(ctx context.Context, hands RestoreReconciler, version string, life election.Life) error {
+	return l.editConfigMap(ctx, kubeadmConfig, clusterConfiguration, func(was string) (string, error) {
+		if was == "" { // somebody deleted it, which must not hold up a restore
+			return "", nil
+		}
+		return hands.Reconcile(was, version, life)
+	})
+}
+
+// editConfigMap changes one key of a ConfigMap in kube-system.
+func (l *lives) editConfigMap(ctx context.Context, name, key string, edit func(was string) (string, error)) error {
+	authority := l.directory.authority
+	data, version, err := authority.ConfigMap(ctx, name)
+	if err != nil {
+		return err
+	}
+	text, err := edit(data[key])
+	if err != nil {
+		return fmt.Errorf("the ConfigMap kube-system/%s: %w", name, err)
+	}
+	if text == data[key] {
+		return nil
+	}
+	next := map[string]string{}
+	maps.Copy(next, data)
+	next[key] = text
+	if version, err = authority.WriteConfigMap(ctx, name, next, version); err != nil || version == "" {
+		return cmp.Or(err, fmt.Errorf("the ConfigMap kube-system/%s changed while it was being updated", name))
+	}
+	l.log.Info("updated a ConfigMap to match this control plane", "name", name)
+	return nil
+}
+
+// adoptKeys gives this server's API server the keys of the restored cluster. It keeps its own for
+// decryption, because its data may still be the source of another restore.
+func (l *lives) adoptKeys(ctx context.Context, own, restored encryption.Keys) error {
+	keys := restored.With(own.DecryptOnly())
+	if keys.Equal(own) {
+		return nil
+	}
+	if hands, ok := l.hands.(RestoreReconciler); ok {
+		return hands.AdoptKeys(keys)
+	}
+	return l.encryption.SetEncryptionKeys(ctx, keys)
+}

@@ -37,7 +37,7 @@ type encryptionServer struct {
 	turning sync.Mutex // and one look at those of all
 	known   map[string]encryption.Keys
 	rewrite rewriting
-	lived   uint64      // the life of etcd that rewrite belongs to
+	lived   uint64      // the number of restores when rewrite began
 	others  atomic.Bool // another control plane does the steps, and rewrite may be out of date
 }
 

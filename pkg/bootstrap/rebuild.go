@@ -98,7 +98,7 @@ func (r *rebuilder) restoreData(ctx context.Context, life election.Life) error {
 // the right to make the directory from that.
 func (r *rebuilder) handOver(ctx context.Context, life election.Life) error {
 	d := r.fence.read()
-	if d.Leader.CAHash == "" { // a Lease without it would count as another cluster's for good
+	if d.Leader.CAHash == "" { // a Lease without it would count as another cluster's permanently
 		return errors.New("the agent has only just started, and has not read the cluster's CA yet")
 	}
 	authority := r.directory.authority

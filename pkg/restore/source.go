@@ -116,13 +116,13 @@ func elapsed(now, saved time.Time, word string) string {
 	return fmt.Sprint(age, " ", word)
 }
 
-// countPatience keeps the count of changed objects, which is only advice, from delaying a restore.
-const countPatience = 20 * time.Second
+// countTimeout keeps the count of changed objects, which is only advice, from delaying a restore.
+const countTimeout = 20 * time.Second
 
 // loss tells what a restore from a snapshot loses.
 func (v *Voter) loss(ctx context.Context, from member.Snapshot) []string {
 	text := fmt.Sprintf("LOST: all changes since %s, %s", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), elapsed(v.Now(), from.Time, "ago"))
-	ctx, cancel := context.WithTimeout(ctx, countPatience)
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	if n, err := v.Server.Changed(ctx, from.Revision); err == nil {
 		text += fmt.Sprintf("; %d objects were made or changed since, events and leases not counted", n)

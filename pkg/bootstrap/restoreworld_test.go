@@ -251,7 +251,7 @@ func (w *world) survive(d disaster, planes []string) {
 	life := election.Life{Number: fakeUpkeep{w.named(d.on)}.get().vote.Life.Number + 1, Name: d.on}
 	for _, name := range planes {
 		w.powerOff(name)
-		w.book.vault.on[name].stopped = true
+		_ = fakeUpkeep{w.named(name)}.do("", func(*upkept) { w.book.vault.on[name].stopped = true })
 	}
 	if d.newServer {
 		life.Replaces = w.named(d.on).inst

@@ -133,8 +133,7 @@ func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (er
 		defer remove() //nolint:errcheck // it is encrypted
 		o.From = staged
 	}
-	ctx, cancel := context.WithTimeout(ctx, bootstrap.SnapshotPatience)
-	defer cancel()
+	// No timeout: fetching and unpacking take as long as the snapshot's size demands.
 	fmt.Fprintln(s.Err, "Asking all servers. This takes up to a minute, or longer with a large snapshot.")
 	var reply restoreReply
 	if err := service.Client(o.socket).Post(ctx, "/v1/restore", actRequest[agent.RestoreOrder]{actVersion, o.yes, o.RestoreOrder}, &reply); err != nil {

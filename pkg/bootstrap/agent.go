@@ -192,8 +192,8 @@ func addUpkeep(a *Agent) {
 		tasks: []task{
 			&kubernetesUpgrade{session: s, status: status, programs: hands.Programs, upgrades: hands.Upgrades, snapshots: server.snapshotKeeper, renewer: a.certificates},
 			server.caRenewal,
-			&reboot{session: s, status: status, system: hands.System},
 			&defrag{session: s, status: status, etcd: hands.Etcd, hands: hands.Defragmenter},
+			&reboot{session: s, status: status, system: hands.System},
 		},
 	}
 }

@@ -36,8 +36,15 @@ const (
 	defragGoal = "defragmented"
 )
 
-func (*defrag) kind() member.Task                     { return member.TaskDefrag }
-func (*defrag) prepare(context.Context, string) error { return nil }
+func (*defrag) kind() member.Task { return member.TaskDefrag }
+
+// prepare keeps the task from beginning while it could only wait: its safety check would go stale.
+func (d *defrag) prepare(context.Context, string) error {
+	if d.board.read().Snapshots.Saving {
+		return errors.New("waiting for the snapshot that this server is saving")
+	}
+	return nil
+}
 
 // space is for the copy of the data in use, whose pages etcd fills to 90 %.
 func (d *defrag) space(ctx context.Context) (path string, bytes int64) {

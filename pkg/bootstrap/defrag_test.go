@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -122,5 +123,26 @@ func TestHealthChangeComparesNoHashes(t *testing.T) {
 				t.Errorf("%d comparisons, want only the first of the hourly ones", cp1.database.hashes)
 			}
 		})
+	})
+}
+
+// A reboot may wait for a dead worker for weeks, and a snapshot is streamed for minutes.
+func TestDefragWaitsOnlyForItsOwnSnapshot(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		w.save(cluster.Upkeep{Reboots: cluster.RebootsRequired})
+		pass(time.Minute)
+		w.powerOff("w2")
+		w.on("cp1", func(u *upkept) { u.needsReboot = true })
+		saving := func(is bool) {
+			w.named("cp1").agent().board.change(func(s *member.Status) { s.Snapshots.Saving = is })
+		}
+		saving(true)
+		w.fragment(nil, "cp1")
+		w.says(time.Minute, "cp1", "defragmentation waiting: waiting for the snapshot")
+		saving(false)
+		w.says(5*time.Minute, "cp1", "reboot waiting: w2 does not answer")
+		if _, attempts := w.defragmenting(); attempts != 1 {
+			t.Errorf("%d attempts", attempts)
+		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -24,6 +25,14 @@ type kubernetesUpgrade struct {
 }
 
 func (*kubernetesUpgrade) kind() member.Task { return member.TaskUpgrade }
+
+// space is what kubeadm writes.
+func (u *kubernetesUpgrade) space(context.Context) (path string, bytes int64) {
+	if s, ok := u.upgrades.(interface{ SpaceNeeded() (string, int64) }); ok {
+		return s.SpaceNeeded()
+	}
+	return layout.KubeletData, 0
+}
 
 // mustChange says whether a program of some version has to become the ordered one. An order
 // outlives its day, so a newer one that a person installed stays.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // never fails the test if a step of this kind was done.
@@ -226,4 +227,15 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 		}
 	}
 	w.t.Errorf("%s never got its turn", name)
+}
+
+func TestUpkeepLeavesAScaleDownAlone(t *testing.T) {
+	inUpkeep(t, func(t *testing.T, w *keptCluster) {
+		w.on("w1", func(*upkept) { w.graves.pods = map[string][]plan.Pod{"w1": {{Namespace: "shop", Name: "held"}}} })
+		w.order("v1.37.1")
+		w.says(6*time.Minute, "w1", "cordoned: true")
+		// On a worker nothing else writes this.
+		w.named("w1").agent().board.change(func(s *member.Status) { s.Spared = "it is surplus" })
+		w.says(time.Minute, "w1", "upgrade waiting: it is leaving the cluster; cordoned: true")
+	})
 }

@@ -53,8 +53,11 @@ func (w *world) begins(s *testServer, task member.Task) {
 	t.atMax = max(t.atMax, len(t.atWork))
 }
 
-func (f fakeUpkeep) CheckSpace(string, int64) error {
-	if f.get().diskPressure {
+func (f fakeUpkeep) SpaceNeeded() (string, int64) { return "/etc/kubernetes", 2 << 30 }
+
+// CheckSpace finds one GiB on a disk under pressure.
+func (f fakeUpkeep) CheckSpace(_ string, bytes int64) error {
+	if f.get().diskPressure && bytes > 1<<30 {
 		return errors.New("not enough disk space")
 	}
 	return nil

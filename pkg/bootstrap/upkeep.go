@@ -155,6 +155,9 @@ func (k *upkeeper) verdict(ctx context.Context, t task, claimed bool) agent.Turn
 	if own.Agent.State != "" && !own.Agent.Deferred && agentProblem(own.Agent) == "" {
 		return agent.TurnReply{Why: "its agent is upgraded first", Yield: true}
 	}
+	if own.Spared != "" {
+		return agent.TurnReply{Why: "it is leaving the cluster", Yield: true}
+	}
 	r := agent.TurnRequest{Task: t.kind(), Target: own.Upkeep.Ordered, Claimed: claimed}
 	if claimed {
 		r.ClaimedFor = k.now().Sub(own.Upkeep.Since)
@@ -256,8 +259,10 @@ func (k *upkeeper) healthy(ctx context.Context) error {
 
 // giveBack lets the node take pods again, and ends the turn.
 func (k *upkeeper) giveBack(ctx context.Context) error {
-	if _, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
-		return fmt.Errorf("uncordoning its node: %w", err)
+	if k.board.read().Spared == "" { // a scale-down drains under the same cordon
+		if _, err := k.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+			return fmt.Errorf("uncordoning its node: %w", err)
+		}
 	}
 	k.drainer.reset()
 	return k.turns.Save(Turn{})

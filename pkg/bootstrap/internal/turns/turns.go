@@ -136,7 +136,7 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		slots = max(1, r.MaxUnavailable)
 	}
 	var busy, queued, blocked, unavailable tally
-	var busyBefore, workers, waiting int
+	var taken, workers, waiting int
 	for i := range servers {
 		p := &servers[i]
 		if !p.ControlPlane {
@@ -146,19 +146,24 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 			continue
 		}
 		before := Order(*p, r.Self) < 0
-		if before && p.Upkeep.Task == r.Task {
+		// Without a turn, a server that could not use its last one lets the others go first.
+		passes := r.Self.Upkeep.Deferred && !r.Claimed && p.Upkeep.Coordinated && p.ControlPlane == r.Self.ControlPlane
+		if (before || passes) && p.Upkeep.Task == r.Task && !p.Upkeep.Deferred {
 			waiting++
 		}
 		switch task := p.turn(); {
 		case p.rolledBack() && r.Task != member.TaskAgent: // a newer agent may be the remedy
 			return agent.TurnReply{Why: p.Name + " rolled an upgrade back, so no other server begins; see its line in bootstrap status", Yield: true, Halted: true}
+		case p.Unreachable && p.For >= SkipAfter && !p.ControlPlane && (r.Task == member.TaskAgent || r.Task == member.TaskDefrag):
+			continue // these tasks move no pods, so a lost worker does not matter to them
 		case task != "":
 			takes := 1
 			if p.ControlPlane || task != r.Task {
 				takes = slots
 			}
-			if busy.add(p, takes); before {
-				busyBefore += takes
+			// Only a later server that answers and has not begun will yield.
+			if busy.add(p, takes); before || p.Unreachable || p.Upkeep.State == member.UpkeepRunning {
+				taken += takes
 			}
 			continue
 		}
@@ -168,14 +173,14 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		case counts:
 			unavailable.add(p, 1)
 		case none:
-			if takes := r.precedes(p, slots); before && takes > 0 {
+			if takes := r.precedes(p, slots); (before || passes) && takes > 0 {
 				queued.add(p, takes)
 			}
 		}
 	}
 	tooMany := unavailable.count > Tolerated(workers)
 	v := agent.TurnReply{Ahead: waiting / slots}
-	v.Yield = busyBefore+queued.count >= slots || blocked.lasting > 0 || unavailable.lasting > Tolerated(workers)
+	v.Yield = taken+queued.count >= slots || blocked.lasting > 0 || unavailable.lasting > Tolerated(workers)
 	switch {
 	case busy.count >= slots:
 		v.Why = holding(busy)

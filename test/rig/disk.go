@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,43 @@ var stateDirs = []struct {
 	{"kubernetes", "/etc/kubernetes", 0o755},
 }
 
+// SetDiskSize sets the size in bytes of the state disks that are created from now on. A server
+// gets its disk at its first boot.
+func (r *Rig) SetDiskSize(size int64) error {
+	return r.update(func(st *state) { st.DiskSize = size })
+}
+
+func (r *Rig) diskSize() int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cmp.Or(r.state.DiskSize, stateSize)
+}
+
+// Trim returns the space of deleted files on a running server's state disk to this machine.
+func (s *Server) Trim(ctx context.Context) error {
+	// ext4 frees blocks only when it commits its journal.
+	if _, err := machine.Output(ctx, "sync", "--file-system", s.path("state")); err != nil {
+		return err
+	}
+	_, err := machine.Output(ctx, "fstrim", s.path("state"))
+	return err
+}
+
+// Wipe cuts the power and erases the disk. It equals PowerLoss and Reinstall, without the time
+// and space that PowerLoss needs to copy the disk.
+func (s *Server) Wipe(ctx context.Context) error {
+	if s.Running() {
+		// Dying processes must not close their connections.
+		if _, err := machine.Output(ctx, s.unwire()[0]...); err != nil {
+			return fmt.Errorf("wiping %s: %w", s.Name, err)
+		}
+	}
+	if err := s.cut(ctx); err != nil {
+		return err
+	}
+	return s.Reinstall()
+}
+
 // mountDisk makes what lacks of the disk and mounts it.
 func (s *Server) mountDisk(ctx context.Context) error {
 	for _, d := range []string{"up", "work", "root", "state"} {
@@ -63,7 +101,7 @@ func (s *Server) mountState(ctx context.Context) error {
 	_, err := os.Stat(image)
 	fresh := errors.Is(err, fs.ErrNotExist)
 	if fresh {
-		if err := machine.MakeExt4(ctx, image, stateSize); err != nil {
+		if err := machine.MakeExt4(ctx, image, s.rig.diskSize()); err != nil {
 			return err
 		}
 	}

@@ -22,6 +22,7 @@ type state struct {
 	BIRD     machine.Process `json:"bird"`
 	Metadata machine.Process `json:"metadata"`
 	Servers  []serverState   `json:"servers"`
+	DiskSize int64           `json:"diskSize,omitempty"` // of state.img; 0: stateSize
 }
 
 // serverState is one server; its addresses follow from Index.

@@ -1,0 +1,239 @@
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"filippo.io/age"
+	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+const (
+	// compactionInterval replaces the API server's five minutes, and so shortens the idle hour.
+	compactionInterval = 30 * time.Second
+	// checkBudget is the longest that a write may take while no server is out of service.
+	checkBudget = time.Second
+)
+
+// largeCluster is three control planes with a large database.
+type largeCluster struct {
+	*operator
+	size     int64 // of the ballast, in bytes
+	identity *age.X25519Identity
+	written  []string // the ConfigMaps whose creation was acknowledged
+	backup   backup
+	results  []string
+}
+
+// TestLargeDatabase maintains a cluster with a large database while a client writes, and then
+// restores it twice. Each phase also runs alone, or after another has failed.
+func TestLargeDatabase(t *testing.T) {
+	if os.Getenv("MUSTER_LARGE_MIB") == "" {
+		t.Skip("MUSTER_LARGE_MIB is not set: make check-large runs this test")
+	}
+	mib, err := strconv.ParseInt(os.Getenv("MUSTER_LARGE_MIB"), 10, 64)
+	if err != nil || mib < 1 {
+		t.Fatalf("MUSTER_LARGE_MIB is %q, expected a positive number", os.Getenv("MUSTER_LARGE_MIB"))
+	}
+	next := nextKubernetes(t, images.NextPatch)
+	l := formLarge(t, mib<<20)
+	for _, phase := range []struct {
+		name string
+		run  func()
+	}{
+		{"apply", l.testApply},
+		{"idle", l.testIdle},
+		{"defragmentation", l.testDefragmentation},
+		{"snapshot", l.testSnapshot}, // recent enough for the upgrade, which then saves no other
+		{"upgrade", func() { l.testUpgrade(next) }},
+		{"restore", l.testRestore},
+		{"recover", l.testRecover},
+	} {
+		t.Run(phase.name, func(t *testing.T) {
+			l.t = t
+			t.Cleanup(func() {
+				if t.Failed() {
+					l.explain(t) // later phases erase the servers
+				}
+			})
+			l.trim()
+			phase.run()
+		})
+	}
+	l.t = t
+	t.Logf("with %d MiB in etcd:\n%s", mib, strings.Join(l.results, "\n"))
+}
+
+func formLarge(t *testing.T, size int64) *largeCluster {
+	identity, err := age.GenerateX25519Identity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	var disk unix.Statfs_t
+	// Three members, their snapshots, and the copy of a disk that a power loss makes.
+	if need := 12 * size; unix.Statfs(dir, &disk) == nil && int64(disk.Bavail)*disk.Bsize < need {
+		t.Fatalf("%s has less than %d GiB free. Free some space, or set TMPDIR to a directory on another disk", dir, need>>30)
+	}
+	c := form(t, shape{controlPlanes: 3, kubernetes: []string{
+		"encryptSecrets: true",
+		fmt.Sprintf("apiServer: {extraArgs: [{name: etcd-compaction-interval, value: %s}]}", compactionInterval),
+		fmt.Sprintf("etcd: {extraArgs: [{name: quota-backend-bytes, value: %d}]}", max(2<<30, 3*size)),
+	}})
+	c.must(c.rig.SetDiskSize(max(16<<30, 32*size))) // snapshots may take a tenth
+	c.bootAll()
+	c.awaitReady(6 * time.Minute)
+
+	l := &largeCluster{operator: c.operator(), size: size, identity: identity, backup: backup{file: dir + "/snapshot"}}
+	snapshots := &l.file.Spec.Upkeep.Snapshots
+	snapshots.Keep, snapshots.Copies, snapshots.Recipients = 1, 1, []string{identity.Recipient().String()}
+	l.save()
+	c.kubectl("create", "secret", "generic", "marker", "--from-literal", "key=value")
+	began := time.Now()
+	l.fill(ballastPrefix, size)
+	l.record("fill", "%s, database file of %d MiB", since(began), l.fileSize(c.servers[0])>>20)
+	l.awaitRevision(1)
+	return l
+}
+
+// record adds a line to the results at the end of the log.
+func (l *largeCluster) record(phase, format string, args ...any) {
+	l.t.Helper()
+	line := fmt.Sprintf("%-16s", phase) + fmt.Sprintf(format, args...)
+	l.t.Log(line)
+	l.results = append(l.results, line)
+}
+
+func since(began time.Time) time.Duration { return time.Since(began).Round(time.Second) }
+
+func (l *largeCluster) trim() {
+	l.t.Helper()
+	for _, s := range l.servers {
+		if s.Running() {
+			l.must(s.Trim(l.ctx))
+		}
+	}
+}
+
+func (l *largeCluster) awaitRevision(revision uint64) {
+	l.t.Helper()
+	l.awaitUpkeep(3*time.Minute, fmt.Sprint("revision ", revision), func(s member.Status) bool { return idle(s) && s.Spec.Revision == revision })
+}
+
+// inService runs a phase in which all servers keep serving: no write is slow, and no member
+// scans its database for a hash. The count of scans does not depend on the machine's speed.
+func (l *largeCluster) inService(phase string, run func()) {
+	l.t.Helper()
+	before := l.counters(hashScans)
+	if w := l.whileWriting(phase, run); w.slowest > checkBudget || w.repeated > 0 {
+		l.t.Errorf("the slowest write took %s and %d were repeated, expected at most %s and none", w.slowest, w.repeated, checkBudget)
+	}
+	for i, n := range l.counters(hashScans) {
+		if n != before[i] {
+			l.t.Errorf("etcd on %s scanned its database %d times for a hash, expected no scan", l.servers[i].Name, n-before[i])
+		}
+	}
+}
+
+// inTurns runs a phase in which one server after the other is out of service. The routers rehash
+// connections when a next hop goes or returns, which may reset the one that is open.
+func (l *largeCluster) inTurns(phase string, run func()) {
+	l.t.Helper()
+	if w, most := l.whileWriting(phase, run), 2*len(l.servers); w.repeated > most {
+		l.t.Errorf("%d writes were repeated, expected at most %d: one for each change of the routes", w.repeated, most)
+	}
+}
+
+func (l *largeCluster) testApply() {
+	const invocation = "systemctl show -P InvocationID muster"
+	var before []string
+	for _, s := range l.servers {
+		before = append(before, l.sh(s, invocation))
+	}
+	l.inService("apply", func() {
+		l.file.Spec.Upkeep.Snapshots.Every = 12 * time.Hour
+		l.save()
+		l.awaitRevision(2)
+		l.pause(35 * time.Second) // an agent compares hashes 30 s after it starts
+	})
+	for i, s := range l.servers {
+		if l.sh(s, invocation) == before[i] {
+			l.t.Errorf("the agent on %s did not restart", s.Name)
+		}
+	}
+}
+
+// testIdle lasts for two compactions at least, and until every member was asked for its hash. An
+// agent makes its first hourly comparison 30 s after it starts, so a restart skips the hour.
+func (l *largeCluster) testIdle() {
+	l.eventually(6*compactionInterval, "hashes of two compactions", func() error {
+		if l.pause(time.Second); slices.Min(l.counters(compactions)) < 2 {
+			return errors.New("etcd has not compacted twice")
+		}
+		return nil
+	})
+	for _, s := range l.servers {
+		l.sh(s, "systemctl restart muster")
+	}
+	compacted, asked := l.counters(compactions), l.counters(hashRequests)
+	l.inService("idle", func() {
+		l.eventually(8*compactionInterval, "a comparison of the members' hashes", func() error {
+			l.pause(5 * time.Second)
+			nowCompacted, nowAsked := l.counters(compactions), l.counters(hashRequests)
+			for i, s := range l.servers {
+				if c, a := nowCompacted[i]-compacted[i], nowAsked[i]-asked[i]; c < 2 || a < 1 {
+					return fmt.Errorf("etcd on %s has compacted %d times, and was asked for %d hashes", s.Name, c, a)
+				}
+			}
+			return nil
+		})
+	})
+}
+
+// testDefragmentation frees a third of each member's file, and waits for muster to shrink it.
+func (l *largeCluster) testDefragmentation() {
+	extra := max(l.size/2, 320<<20)
+	l.fill(garbagePrefix, extra)
+	var before []int64
+	for _, s := range l.servers {
+		before = append(before, l.fileSize(s))
+	}
+	l.discard(garbagePrefix)
+	l.inTurns("defragmentation", func() {
+		l.awaitUpkeep(10*time.Minute, "smaller database files", func(s member.Status) bool {
+			for i, server := range l.servers {
+				if server.Name == s.Name && l.fileSize(server) > before[i]-extra/2 {
+					return false
+				}
+			}
+			return idle(s)
+		})
+		l.awaitHops(time.Minute, "all three to announce", l.servers...)
+	})
+	for i, s := range l.servers {
+		l.t.Logf("%s: the database file shrank from %d to %d MiB", s.Name, before[i]>>20, l.fileSize(s)>>20)
+	}
+}
+
+func (l *largeCluster) testSnapshot() {
+	var keep func()
+	l.inService("snapshot", func() { keep = l.snapshot() })
+	keep()
+}
+
+func (l *largeCluster) testUpgrade(next images.Next) {
+	l.inTurns("upgrade", func() {
+		l.order(next)
+		l.awaitVersion(next.Version)
+		l.awaitHops(time.Minute, "all three to announce", l.servers...)
+	})
+}

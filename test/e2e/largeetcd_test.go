@@ -119,7 +119,7 @@ func (c *formation) eachKey(s *rig.Server, prefix string, size int64, do func(ct
 	kv := c.kvClient(s)
 	defer kv.transport.CloseIdleConnections()
 	all, ctx := errgroup.WithContext(c.ctx)
-	all.SetLimit(32)
+	all.SetLimit(128)
 	for i := int64(0); i < size/valueSize && ctx.Err() == nil; i++ {
 		all.Go(func() error { return do(ctx, kv, fmt.Sprintf("%s%08d", prefix, i)) })
 	}

@@ -60,7 +60,7 @@ var rules = table([]group{
 	{Apply, "control planes remove kubeadm's taint and load-balancer label from their nodes, or put them back, once; pods that run there stay", `spec.servers.workloads`},
 	{Apply, "control planes change the labels and taints of existing nodes, and remove only what muster has set", `spec.kubernetes.nodes[] spec.kubernetes.nodes[].*`},
 	{Apply, "run `bootstrap rotate encryption --yes` on a control plane afterwards, which encrypts the Secrets that are there, too; nothing switches it off again", `spec.kubernetes.encryptSecrets`},
-	{Apply, "servers go by it after their agent's next start; what has begun is finished", `spec.upkeep.window[] spec.upkeep.window[].* spec.upkeep.paused spec.upkeep.reboots spec.upkeep.maxUnavailable`},
+	{Apply, "servers use it after their agent's next start; what has begun is finished", `spec.upkeep.window[] spec.upkeep.window[].* spec.upkeep.paused spec.upkeep.reboots spec.upkeep.maxUnavailable`},
 	{Apply, "servers use it after their agent's next start, which restarts a drain in progress", `spec.upkeep.drain.*`},
 	{Apply, "it counts from the next snapshot on", `spec.upkeep.snapshots.*`},
 	{Apply, "control planes use it after their agent's next start", `spec.servers.replace.by spec.servers.replace.after`},

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -34,6 +35,15 @@ type etcdStatus struct {
 
 // etcdDefaultQuota applies without --quota-backend-bytes.
 const etcdDefaultQuota = 2 << 30
+
+// DatabaseSize is the size of this server's etcd database, or 0 if it has none.
+func (e EtcdData) DatabaseSize() int64 {
+	info, err := os.Stat(e.Kubeadm.path(etcdDatabase))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
 
 func (e EtcdData) status(ctx context.Context) (g etcdGateway, s etcdStatus, err error) {
 	if g, err = e.Kubeadm.etcdGateway(); err != nil {

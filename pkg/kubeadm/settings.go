@@ -195,5 +195,5 @@ func backendQuota(values []string) int64 {
 	if bytes < 0 {
 		return 1 << 62 // disabled
 	}
-	return cmp.Or(bytes, 2<<30)
+	return cmp.Or(bytes, etcdDefaultQuota)
 }

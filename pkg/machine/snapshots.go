@@ -22,16 +22,19 @@ type snapshots struct {
 	snapshot.Saver
 	snapshot.Bucket
 	peers *artefacts
+	etcd  kubeadm.EtcdData
 }
 
 func newSnapshots(k *kubeadm.Kubeadm, have *artefacts) snapshots {
 	spec := k.Cluster.Spec.Upkeep.Snapshots.WithDefaults()
 	store := &snapshot.Store{Dir: layout.Snapshots, Cluster: k.NodeCA, Keep: spec.Keep, Write: durable.WriteFile}
 	have.sources = append(have.sources, store.Open)
+	etcd := kubeadm.EtcdData{Kubeadm: k}
 	return snapshots{
-		Saver:  snapshot.Saver{Store: store, Etcd: kubeadm.EtcdData{Kubeadm: k}, Key: snapshotKey, Recipients: spec.Recipients, Now: time.Now, Root: "/"},
+		Saver:  snapshot.Saver{Store: store, Etcd: etcd, Key: snapshotKey, Recipients: spec.Recipients, Now: time.Now, Root: "/"},
 		Bucket: snapshot.Bucket{S3: spec.S3, Folder: k.Cluster.Metadata.Name, From: store, HTTP: snapshot.NewS3Client(spec.S3.CA), Secrets: &kubeadm.SecretReader{Kubeadm: k}},
 		peers:  have,
+		etcd:   etcd,
 	}
 }
 
@@ -45,13 +48,7 @@ func (s snapshots) Fetch(ctx context.Context, from agent.Peer, one member.Snapsh
 }
 
 // DatabaseSize is the size of this server's etcd database, or 0 if it has none.
-func (snapshots) DatabaseSize() int64 {
-	info, err := os.Stat(layout.EtcdData + "/member/snap/db")
-	if err != nil {
-		return 0
-	}
-	return info.Size()
-}
+func (s snapshots) DatabaseSize() int64 { return s.etcd.DatabaseSize() }
 
 // snapshotKey comes from the key of the cluster CA, which never changes.
 func snapshotKey() (snapshot.Key, error) {

@@ -99,20 +99,8 @@ func (k *Kubeadm) SetEncryptionKeys(ctx context.Context, keys encryption.Keys) e
 	return Restorer{Kubeadm: k}.AdoptKeys(keys)
 }
 
-// enableEncryption adds the flags to the API server's manifest, if there is one, and to the copy
-// that an unfinished upgrade would roll back to.
+// enableEncryption adds the flags to the API server's manifest, if there is one.
 func (k *Kubeadm) enableEncryption() error {
-	upgrades := &Upgrades{Kubeadm: k}
-	if f, _ := upgrades.read(); f != nil && f.Former[layout.APIServer] != nil { // nothing rolls back from an unreadable file
-		former, err := withEncryption(f.Former[layout.APIServer])
-		if err == nil && former != nil {
-			f.Former[layout.APIServer] = former
-			err = upgrades.write(*f)
-		}
-		if err != nil {
-			return err
-		}
-	}
 	manifest, err := os.ReadFile(k.path(layout.APIServer))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -132,6 +120,19 @@ func withEncryption(manifest []byte) ([]byte, error) {
 		return nil, err
 	}
 	return withArguments(manifest, encryptionFlags)
+}
+
+// keepingEncryption returns a former manifest of the API server with the flags for keys that this
+// server got since. It leaves them out if the current manifest is intact and does without them.
+func (k *Kubeadm) keepingEncryption(former []byte) []byte {
+	current, _ := os.ReadFile(k.path(layout.APIServer)) // kubeadm may have moved it away
+	if file, err := argumentOf(current, encryption.ConfigFlag); err == nil && file != layout.Encryption || !exists(k.path(layout.Encryption)) {
+		return former
+	}
+	if with, err := withEncryption(former); err == nil && with != nil {
+		return with
+	}
+	return former
 }
 
 // loadedConfig is the metric by which an API server of Kubernetes 1.34 and later says which

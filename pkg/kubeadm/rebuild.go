@@ -146,11 +146,15 @@ func (r Restorer) missingFiles(life election.Life) (missing []string, err error)
 	slices.Sort(missing)
 	return slices.DeleteFunc(slices.Compact(missing), func(path string) bool {
 		// The agent's sandbox hides some directories; what it cannot see there may still exist.
-		return exists(r.Kubeadm.path(path)) || hiddenFromAgent.MatchString(path) || strings.HasPrefix(path, layout.KubernetesPKI+"/") && exists(saved.path(path))
+		return exists(r.Kubeadm.path(path)) || hiddenFromAgent.MatchString(path) || writtenByKubeadm.MatchString(path) ||
+			strings.HasPrefix(path, layout.KubernetesPKI+"/") && exists(saved.path(path))
 	}), nil
 }
 
-var hiddenFromAgent = regexp.MustCompile(`^/(home|root|tmp|var/tmp|dev|run/user)(/|$)`)
+var (
+	hiddenFromAgent  = regexp.MustCompile(`^/(home|root|tmp|var/tmp|dev|run/user)(/|$)`)
+	writtenByKubeadm = regexp.MustCompile(`^/etc/kubernetes(/(admin|controller-manager|scheduler)\.conf)?/?$`)
+)
 
 func (r Restorer) databaseSize(life election.Life) (int64, error) {
 	info, err := os.Stat(r.Kubeadm.path(databaseOf(life)))

@@ -19,7 +19,7 @@ import (
 
 // Reconcile returns kubeadm's ClusterConfiguration with what this control plane runs: a version,
 // unless that is empty, the encryption flags and etcd's quota. On the server that has just restored
-// a life, it also adds what changed in the manifests after the snapshot was saved.
+// a life, it also adds what changed in its manifests after it saved the snapshot.
 func (r Restorer) Reconcile(configuration, version string, life election.Life) (string, error) {
 	edits := []edit{r.Kubeadm.withEssentials, withVersion(version)}
 	if life.Snapshot != "" {
@@ -72,7 +72,8 @@ func (k *Kubeadm) withEssentials(configuration *yaml.Node) (bool, error) {
 		return false, err
 	}
 	var encrypt, quota settings
-	if slices.Contains(apiServer.args[encryption.ConfigFlag], layout.Encryption) {
+	// Keys that only decrypt may be left from before a restore, and missing on other control planes.
+	if keys, _, _ := k.EncryptionKeys(); keys.Writes() != "" { // none if they are not muster's
 		encrypt = apiServer.only(encryption.ConfigFlag, encryption.ReloadFlag)
 	}
 	if backendQuota(etcd.args[backendQuotaFlag]) > backendQuota(valuesOf(stored.ExtraArgs, backendQuotaFlag)) && len(etcd.args[backendQuotaFlag]) > 0 {
@@ -105,9 +106,13 @@ func (k *Kubeadm) withoutUnusedEncryption(configuration *yaml.Node) (bool, error
 }
 
 // withChangesSince repeats the changes between the snapshot's manifests and this server's. Flags
-// that are the same in both were not rewound, and may be meant for the manifests only.
+// that are the same in both were not rewound, and may be meant for the manifests only. The manifests
+// of another server say nothing about changes, because they also differ in what is local to each.
 func (r Restorer) withChangesSince(life election.Life) edit {
 	return func(configuration *yaml.Node) (bool, error) {
+		if r.saved(life).advertisedAddress() != r.Kubeadm.advertisedAddress() {
+			return false, nil
+		}
 		var edits []edit
 		for _, p := range staticPods {
 			was, errWas := r.saved(life).settingsOf(p)

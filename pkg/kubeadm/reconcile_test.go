@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -66,8 +67,8 @@ func sameYAML(t *testing.T, want, got string) {
 func TestReconcile(t *testing.T) {
 	k, h := setUp(t)
 	k.Cluster.Spec.Kubernetes.CertSANs, k.Cluster.Spec.Network.ElasticIPs = []string{"api.example.net"}, nil
-	h.leave(inSnapshot+layout.APIServer, podWith("kube-apiserver:v1.35.8", "--advertise-address=10.0.0.2", "--bind-address=10.0.0.2", "--removed=1", "--changed=1", "--manifest-only=1"))
-	h.leave(inSnapshot+etcdManifest, podWith("etcd:3.5.21-0", "--name=cp2", "--experimental-initial-corrupt-check=true"))
+	h.leave(inSnapshot+layout.APIServer, podWith("kube-apiserver:v1.35.8", "--advertise-address=10.0.0.1", "--bind-address=10.0.0.1", "--removed=1", "--changed=1", "--manifest-only=1"))
+	h.leave(inSnapshot+etcdManifest, podWith("etcd:3.5.21-0", "--name=cp1", "--experimental-initial-corrupt-check=true"))
 	h.leave(layout.APIServer, podWith("kube-apiserver:v1.36.3", "--advertise-address=10.0.0.1", "--bind-address=10.0.0.1", "--changed", "10.0.0.15", "--manifest-only=1", "--twice=a", "--twice=b", "--switch", encryptsByMuster)+kmsVolume)
 	h.leave(etcdManifest, podWith("etcd:3.6.8-0", "--name=cp1", "--initial-cluster-state=existing", "--feature-gates=InitialCorruptCheck=true", "--quota-backend-bytes=8589934592"))
 	const rewound = `kubernetesVersion: v1.35.8
@@ -75,6 +76,7 @@ clusterName: kept
 apiServer: {extraArgs: [{name: removed, value: "1"}, {name: changed, value: "1"}, {name: untouched, value: "1"}]}
 etcd: {local: {dataDir: /var/lib/etcd}}
 `
+	noError(t, k.putEncryption(encryption.New()))
 	r := Restorer{Kubeadm: k}
 	got, err := r.Reconcile(rewound, "v1.36.3", fromSnapshot)
 	noError(t, err)
@@ -106,8 +108,10 @@ etcd: {local: {dataDir: /var/lib/etcd, extraArgs: [{name: quota-backend-bytes, v
 // kubeadm must not write manifests from a kubeadm-config that a restore has rewound.
 func TestUpgradeKeepsEncryptionAndQuota(t *testing.T) {
 	s := toUpgrade(t)
+	s.u.share = nil
 	s.leave(layout.APIServer, podWith("kube-apiserver:"+was, encryptsByMuster))
 	s.leave(etcdManifest, podWith("etcd:3.6.8-0", "--quota-backend-bytes=8589934592"))
+	noError(t, s.u.putEncryption(encryption.New()))
 	noError(t, s.u.layUpgrade(t.Context(), self, &upgradeFile{To: next}))
 	data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
 	if text := data[configurationKey]; err != nil || !strings.Contains(text, layout.Encryption) || !strings.Contains(text, "8589934592") {
@@ -115,14 +119,67 @@ func TestUpgradeKeepsEncryptionAndQuota(t *testing.T) {
 	}
 }
 
-func TestRollbackKeepsEncryption(t *testing.T) {
+// After a restore of a snapshot from before encryption, only some control planes may have keys.
+func TestUpgradeWithUnevenKeys(t *testing.T) {
+	const plain = "kubernetesVersion: " + was
+	const encrypted = plain + `\napiServer: {extraArgs: [{name: encryption-provider-config, value: ` + layout.Encryption + `}]}`
+	for name, row := range map[string]struct {
+		keys    encryption.Keys
+		stored  string
+		refused bool
+	}{
+		"keys that only decrypt":       {encryption.New().DecryptOnly(), plain, true},
+		"no keys":                      {encryption.Keys{}, encrypted, true},
+		"encryption is being enabled":  {encryption.New().DecryptOnly(), encrypted, false},
+		"a cluster without encryption": {encryption.Keys{}, plain, false},
+	} {
+		s := toUpgrade(t)
+		s.u.share = nil
+		s.api.objects.Set(mirrorPath.Object(configurationMap).String(), `{"metadata":{"name":"kubeadm-config"},"data":{"ClusterConfiguration":"`+row.stored+`"}}`)
+		s.leave(layout.APIServer, podWith("kube-apiserver:"+was))
+		if !row.keys.None() {
+			noError(t, Restorer{Kubeadm: s.u.Kubeadm}.AdoptKeys(row.keys))
+		}
+		err := s.u.layUpgrade(t.Context(), self, &upgradeFile{To: next})
+		if (err != nil) != row.refused || err != nil && (!errors.As(err, new(hindered)) || !strings.Contains(err.Error(), "bootstrap rotate encryption --yes")) {
+			t.Errorf("%s: %v", name, err)
+		}
+		data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
+		if err != nil || strings.Contains(data[configurationKey], layout.Encryption) != (row.stored == encrypted) {
+			t.Errorf("%s: %v, kubeadm-config has\n%s", name, err, data[configurationKey])
+		}
+	}
+}
+
+// The manifests of two servers also differ in what is local to each.
+func TestReconcileIgnoresAnotherServersManifests(t *testing.T) {
 	k, h := setUp(t)
-	u := &Upgrades{Kubeadm: k}
-	h.leave(layout.APIServer, oldManifest)
-	noError(t, u.write(upgradeFile{Former: map[string][]byte{layout.APIServer: []byte(oldManifest)}}))
-	noError(t, Restorer{Kubeadm: k}.AdoptKeys(encryption.New()))
-	if f, err := u.read(); err != nil || !strings.HasSuffix(string(f.Former[layout.APIServer]), newManifest) || !strings.HasSuffix(h.read(layout.APIServer), newManifest) {
-		t.Errorf("%+v, %v", f, err)
+	h.leave(inSnapshot+layout.APIServer, podWith("kube-apiserver:v1.36.3", "--advertise-address=10.0.0.2", "--shared=1"))
+	h.leave(layout.APIServer, podWith("kube-apiserver:v1.36.3", "--advertise-address=10.0.0.1", "--only-here=1")+kmsVolume)
+	h.leave(etcdManifest, podWith("etcd:3.6.8-0"))
+	got, err := Restorer{Kubeadm: k}.Reconcile("apiServer: {extraArgs: [{name: shared, value: '1'}]}\n", "", fromSnapshot)
+	if err != nil || !strings.Contains(got, "shared") || strings.Contains(got, "only-here") || strings.Contains(got, "/kms") {
+		t.Errorf("%v\n%s", err, got)
+	}
+}
+
+// The keys arrive while an upgrade holds the former manifests in its memory.
+func TestRollbackKeepsEncryption(t *testing.T) {
+	for name, row := range map[string]struct{ current, want string }{
+		"it has the flags":    {newManifest, newManifest},
+		"kubeadm moved it":    {"", newManifest},
+		"turned off, by hand": {oldManifest, oldManifest},
+	} {
+		k, h := setUp(t)
+		f := &upgradeFile{Former: map[string][]byte{layout.APIServer: []byte(oldManifest)}}
+		noError(t, Restorer{Kubeadm: k}.AdoptKeys(encryption.New()))
+		if row.current != "" {
+			h.leave(layout.APIServer, row.current)
+		}
+		noError(t, (&Upgrades{Kubeadm: k}).layFormer(f, manifests()))
+		if got := h.read(layout.APIServer); !strings.HasSuffix(got, row.want) {
+			t.Errorf("%s:\n%s", name, got)
+		}
 	}
 }
 
@@ -142,7 +199,9 @@ func TestCheckRestore(t *testing.T) {
 		"an earlier patch":  {1 << 20, 1 << 40, podWith("etcd:3.6.4-0"), "", ""},
 		"a new server":      {3 << 30, 1 << 40, "", podWith("kube-apiserver:v1.36.3", encryptsByMuster, "--audit-log-path=/kms/log") + kmsVolume, ""},
 		"a file is missing": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/kms.yaml") + kmsVolume, "needs /etc/kms/kms.yaml,"},
-		"it was put there":  {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/there.yaml") + kmsVolume, ""},
+		"kubeadm writes it": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--kubeconfig=/kms/scheduler.conf", "--authentication-kubeconfig=/kms/controller-manager.conf") +
+			strings.Replace(kmsVolume, "/etc/kms, type: DirectoryOrCreate", "/etc/kubernetes, type: Directory", 1), ""},
+		"it was put there": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/there.yaml") + kmsVolume, ""},
 	} {
 		h := &host{t: t, root: t.TempDir()}
 		h.leaveDatabase(databaseOf(fromSnapshot), row.size)

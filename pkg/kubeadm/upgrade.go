@@ -36,6 +36,7 @@ type Upgrades struct {
 	healthy func(ctx context.Context) error
 	members func(ctx context.Context) ([]plan.EtcdMember, error)
 	node    func(ctx context.Context, name string) (Node, bool, error)
+	share   func(ctx context.Context, change edit) error // edits kubeadm-config
 }
 
 // Times of an upgrade.

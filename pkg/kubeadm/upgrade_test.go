@@ -111,6 +111,10 @@ func toUpgrade(t *testing.T) *upgraded {
 		node: func(context.Context, string) (Node, bool, error) {
 			return Node{Name: "cp1", Ready: true, Version: s.kubelet}, true, nil
 		},
+		share: func(_ context.Context, change edit) error { // the API server's certificate is not valid in virtual time
+			_, err := edited([]byte("kubernetesVersion: "+was), change)
+			return err
+		},
 	}
 	return s
 }

@@ -190,6 +190,9 @@ func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
 func (u *Upgrades) layFormer(f *upgradeFile, paths []string) error {
 	for _, path := range paths {
 		was, had := f.Former[path]
+		if had && path == layout.APIServer {
+			was = u.keepingEncryption(was)
+		}
 		if is, err := os.ReadFile(u.path(path)); !had || err == nil && bytes.Equal(is, was) {
 			continue
 		}

@@ -2,9 +2,12 @@ package kubeadm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/encryption"
@@ -54,15 +57,41 @@ func upgradeConfig(k cluster.Kubernetes, version string, etcd bool, perComponent
 // keep this server's encryption flags and quota. An upgrade that a restore interrupted may resume
 // before the restore has put them back.
 func (u *Upgrades) shareEssentials(ctx context.Context) error {
-	apiServer, _ := u.settingsOf(apiServerPod) // a worker has neither
-	etcd, _ := u.settingsOf(etcdPod)
-	if len(apiServer.args[encryption.ConfigFlag])+len(etcd.args[backendQuotaFlag]) == 0 {
+	if !u.controlPlane() {
 		return nil
 	}
-	if err := u.reconfigure(ctx, u.withEssentials); err != nil {
+	apiServer, _ := u.settingsOf(apiServerPod) // withEssentials reports the errors
+	etcd, _ := u.settingsOf(etcdPod)
+	change := edit(u.checkEncryption)
+	if len(apiServer.args[encryption.ConfigFlag])+len(etcd.args[backendQuotaFlag]) > 0 {
+		change = allOf(u.withEssentials, change)
+	}
+	share := u.reconfigure
+	if u.share != nil {
+		share = u.share
+	}
+	if err := share(ctx, change); err != nil {
 		return hindered{err}
 	}
 	return nil
+}
+
+// checkEncryption refuses a configuration that would give this API server muster's flag without
+// the keys, or take the flag from it. Even keys that only decrypt may be needed by some Secrets.
+func (u *Upgrades) checkEncryption(configuration *yaml.Node) (changed bool, err error) {
+	const remedy = "run bootstrap rotate encryption --yes on a control plane, and the upgrade continues"
+	stored, err := apiServerPod.configured(configuration)
+	if err != nil {
+		return false, err
+	}
+	providers := valuesOf(stored.ExtraArgs, encryption.ConfigFlag)
+	if slices.Contains(providers, layout.Encryption) && !exists(u.path(layout.Encryption)) {
+		return false, fmt.Errorf("it enables the encryption of Secrets, but this server has no %s, so its API server would not start: %s", layout.Encryption, remedy)
+	}
+	if keys, _, _ := u.EncryptionKeys(); len(providers) == 0 && !keys.None() {
+		return false, errors.New("it does not enable the encryption of Secrets, so this API server would lose keys that some Secrets may need: " + remedy)
+	}
+	return false, nil
 }
 
 // upgradeEnv says which kubeadm the unit runs, and what it does. The first control plane

@@ -217,7 +217,8 @@ func (s restoreServer) fits(saved bootstrap.Saved, dir string) error {
 
 // fetch gets the first good copy.
 func (s restoreServer) fetch(ctx context.Context, from restore.Source) (file string, err error) {
-	store := &snapshot.Store{Dir: layout.RestoreWork, Cluster: func() string { return from.Cluster }, Keep: 1, Write: durable.WriteFile}
+	// A cluster that stays down is worse than DiskPressure.
+	store := &snapshot.Store{Dir: layout.RestoreWork, Cluster: func() string { return from.Cluster }, Keep: 1, Write: durable.WriteFile, NoReserve: true}
 	for _, p := range from.On {
 		content, failed := s.calls.enrolment.Artifact(ctx, p, from.SHA256, 0)
 		if failed == nil {

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mustermetal/muster/pkg/internal/diskspace"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -28,6 +30,8 @@ type Store struct {
 	// eviction thresholds then apply, not those of this server.
 	Space func() (free, total int64, err error)
 	Write func(path string, data []byte, perm fs.FileMode) error // atomic and durable
+	// NoReserve lets snapshots use all free space, whatever the kubelet's eviction thresholds are.
+	NoReserve bool
 
 	mu         sync.Mutex // for adding and removing
 	describing sync.Mutex
@@ -177,6 +181,14 @@ func (s *Store) remove(one member.Snapshot) error {
 }
 
 func (s *Store) disk() (d diskspace.Disk, err error) {
+	if s.Space == nil && s.NoReserve {
+		var stat unix.Statfs_t
+		if err := errors.Join(os.MkdirAll(s.Dir, 0o700), unix.Statfs(s.Dir, &stat)); err != nil {
+			return d, fmt.Errorf("reading the free space of %s: %w", s.Dir, err)
+		}
+		// The agent runs as root, which may use the reserved blocks.
+		return diskspace.Disk{Path: s.Dir, Free: int64(stat.Bfree) * int64(stat.Bsize), Capacity: int64(stat.Blocks) * int64(stat.Bsize)}, nil
+	}
 	if s.Space == nil {
 		return diskspace.Stat("/", s.Dir)
 	}
@@ -199,9 +211,15 @@ func (s *Store) makeRoom(need int64) error {
 		return err
 	}
 	list, missing := s.List(), need-disk.Room()
+	if s.NoReserve {
+		missing = need - disk.Free
+	}
 	kept := len(list)
 	for ; missing > 0 && kept > 1; kept-- {
 		missing -= list[kept-1].Size
+	}
+	if missing > 0 && s.NoReserve {
+		return fmt.Errorf("%w for %s: free at least %d MiB on that file system", diskspace.ErrNoRoom, s.Dir, missing>>20+1)
 	}
 	if missing > 0 {
 		return disk.Check(need)

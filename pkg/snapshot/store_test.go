@@ -33,6 +33,22 @@ func TestNothingCausesDiskPressure(t *testing.T) {
 	}
 }
 
+func TestRestoreNeedsOnlyTheSnapshotsBytes(t *testing.T) {
+	plane, restorer := newServer(t), newServer(t)
+	one := plane.save()
+	restorer.NoReserve, restorer.total = true, 1<<40
+	for free, want := range map[int64]error{140 << 30: nil, one.Size: nil, one.Size - 1: diskspace.ErrNoRoom} {
+		restorer.free = free
+		if err := restorer.Receive(one, bytes.NewReader(must(os.ReadFile(plane.path(one))))); !errors.Is(err, want) {
+			t.Errorf("with %d bytes free: %v", free, err)
+		}
+	}
+	restorer.Space, restorer.Dir = nil, filepath.Join(t.TempDir(), "new")
+	if err := restorer.Receive(one, bytes.NewReader(must(os.ReadFile(plane.path(one))))); err != nil {
+		t.Errorf("on the real disk: %v", err)
+	}
+}
+
 func TestPartialFileIsRemoved(t *testing.T) {
 	s := newServer(t)
 	must(0, create(filepath.Join(s.Dir, partial), strings.NewReader("left by a power loss")))

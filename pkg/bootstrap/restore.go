@@ -27,6 +27,9 @@ func asideFor(l election.Life) string { return fmt.Sprintf("before-restore-%d", 
 // orderPatience is how long a control plane stays stopped before it has the order ended.
 const orderPatience = 2 * time.Minute
 
+// keysPatience is how long a control plane asks the others for keys while the restorer is not visible.
+const keysPatience = 5 * time.Minute
+
 // lives has this server follow what the vote on restores decides.
 type lives struct {
 	*session
@@ -46,6 +49,7 @@ type lives struct {
 	doing   string // as status says it
 	since   time.Time
 	halted  uint64 // for this life
+	unaware uint64 // its etcd joined this life before the agent learned of it
 
 	compared time.Time // kubeadm-config, with what runs
 }
@@ -226,16 +230,9 @@ func (l *lives) restore(ctx context.Context, life election.Life) (doing string, 
 // yield is the part of another control plane. Its data stays in place until the restore has
 // worked: it may be needed for the next try. etcdRepair then has it join.
 func (l *lives) yield(ctx context.Context, life election.Life) (doing string, err error) {
-	if l.halted != life.Number && l.joinedUnaware(ctx, life) {
-		// Its API server already serves the restored data, possibly without the keys for it.
-		restorer := slices.DeleteFunc(l.controlPlanes(election.Decree{}), func(p agent.Peer) bool { return p.Inst != life.Inst })
-		if len(restorer) == 0 {
-			return "", nil
-		}
-		if err := l.takeKeys(ctx, restorer); err != nil {
-			return "it is fetching the Secrets encryption keys from " + life.Name, err
-		}
-		return "", nil
+	if l.unaware == life.Number || l.halted != life.Number && l.joinedUnaware(ctx, life) {
+		l.unaware = life.Number // a restart of etcd during the wait must not stop the control plane
+		return l.catchUpKeys(ctx, life)
 	}
 	doing = fmt.Sprintf("%s has restored etcd without this server. It keeps its kubelet down, and joins anew by itself once it reaches a control plane that works; if that takes minutes, see docs/restore.md", life.Name)
 	if err := l.halt(ctx, life); err != nil {
@@ -254,6 +251,30 @@ func (l *lives) yield(ctx context.Context, life election.Life) (doing string, er
 	if err != nil {
 		return doing, err
 	}
+	return "", nil
+}
+
+// catchUpKeys is for an API server that already serves the restored data, possibly without the
+// keys for it. The wait has a limit: this may be the last control plane, or the others may be
+// waiting for keys too.
+func (l *lives) catchUpKeys(ctx context.Context, life election.Life) (doing string, err error) {
+	doing = "it is fetching the Secrets encryption keys from another control plane"
+	var from []agent.Peer
+	restorerVisible := false
+	for _, p := range l.controlPlanes(election.Decree{}) {
+		if p.Inst == life.Inst {
+			from, restorerVisible = slices.Insert(from, 0, p), true
+		} else if l.etcd.Ask(ctx, p.Address)[0].Revision >= life.Revision() { // others have the keys of the former data
+			from = append(from, p)
+		}
+	}
+	if err = l.takeKeys(ctx, from); err == nil {
+		return "", nil
+	}
+	if restorerVisible || l.doing != doing || l.now().Sub(l.since) < keysPatience {
+		return doing, err
+	}
+	l.log.Warn("no control plane has sent the Secrets encryption keys, so this one keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)
 	return "", nil
 }
 

@@ -22,7 +22,8 @@ const (
 	testRestoreEvery = 7 * 24 * time.Hour
 )
 
-// snapshotTimeout bounds one step that moves so many bytes.
+// snapshotTimeout bounds one step that moves so many bytes. etcdsize.Timeout is too short for it:
+// paced writes leave a slow disk idle half of the time, and copies cross the network.
 func snapshotTimeout(size int64) time.Duration {
 	const slowest = 1 << 20 // bytes a second
 	return SnapshotPatience + time.Duration(size/slowest)*time.Second
@@ -271,15 +272,22 @@ func snapshotHolders(rows []member.Member, self string) []member.Member {
 // fresh is nil when there is a snapshot of all members' data that is not older than within. This
 // control plane makes one where there is none.
 func (k *snapshotKeeper) fresh(ctx context.Context, within time.Duration) error {
+	vote, err := k.fabric.Restore.State()
+	if err != nil {
+		return err
+	}
+	recent := func(s member.Snapshot) bool { // one from before a restore has other data
+		return k.now().Sub(s.Time) < within && s.Revision >= vote.Life.Revision()
+	}
 	rows := k.rows(ctx)
 	newest := k.newest(ctx, rows)
-	if k.now().Sub(newest.Time) < within {
+	if recent(newest) {
 		return divergence(newest)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for {
-		if newest = k.newest(ctx, rows); k.now().Sub(newest.Time) < within { // saved while this one waited
+		if newest = k.newest(ctx, rows); recent(newest) { // saved while this one waited
 			return divergence(newest)
 		}
 		one, err := k.saveAlone(ctx, rows, newest)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -46,6 +47,20 @@ func TestUpgradesShareOneSnapshot(t *testing.T) {
 		}
 		if all.Wait(); d.saved.Load() != 1 {
 			t.Errorf("%d snapshots were saved", d.saved.Load())
+		}
+	})
+}
+
+func TestSnapshotFromBeforeARestoreIsNotFresh(t *testing.T) {
+	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
+		cp1 := w.named("cp1")
+		k := cp1.agent().server.snapshotKeeper
+		before, _, err := k.SaveSnapshot(t.Context())
+		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Life = election.Life{Number: 1, Inst: cp1.inst, Name: "cp1"} })
+		w.awaitRestored("cp1")
+		pass(time.Second)
+		if err = errors.Join(err, k.fresh(t.Context(), time.Hour)); err != nil || k.store.List()[0].SHA256 == before.SHA256 {
+			t.Errorf("no new snapshot was saved: %v", err)
 		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
@@ -13,18 +15,22 @@ import (
 // writeClusterUpkeep says what concerns all servers: the newest snapshot, a rollback, and the end of the CAs.
 func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	const caWarning = 2 * 365 * 24 * time.Hour
-	var now, caEnd time.Time
-	on := map[string][]member.Snapshot{}
+	var caEnd time.Time
+	var reported []member.Snapshot
+	on, clocks := map[string][]member.Snapshot{}, map[string]time.Time{}
 	for _, s := range servers {
 		if one := s.Snapshots.Newest; one.SHA256 != "" && !one.InFuture(s.Time) {
-			on[s.Name], now = []member.Snapshot{one}, cmp.Or(now, s.Time)
+			on[s.Name], clocks[s.Name], reported = []member.Snapshot{one}, s.Time, append(reported, one)
 		}
 		if end := s.Certificates.CAEnd; !end.IsZero() && end.Sub(s.Time) < caWarning && s.Upkeep.Task != member.TaskRenewCA {
 			caEnd = end
 		}
 	}
 	if all := bootstrap.MergeSnapshots(on); len(all) > 0 {
-		one, tested := all[0], "no test restore yet"
+		// A server whose clock is ahead does not see that its snapshot is misdated.
+		order := member.SnapshotOrder(reported, slices.MinFunc(slices.Collect(maps.Values(clocks)), time.Time.Compare))
+		one := slices.MinFunc(all, func(a, b bootstrap.KeptSnapshot) int { return order(a.Snapshot, b.Snapshot) })
+		now, tested := clocks[one.Servers[0]], "no test restore yet"
 		if !one.Restored.IsZero() {
 			tested = "last test restore " + roughly(now.Sub(one.Restored)) + " ago"
 		}

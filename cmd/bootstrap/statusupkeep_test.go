@@ -41,3 +41,17 @@ func TestStatusWarnsOfARollback(t *testing.T) {
 		t.Errorf("got %q", out.String())
 	}
 }
+
+// An agent of 6396cf5 saves snapshots although its clock is wrong.
+func TestStatusSkipsAMisdatedSnapshot(t *testing.T) {
+	now := time.Date(2035, 3, 1, 12, 0, 0, 0, time.UTC)
+	ahead := now.AddDate(1, 0, 0)
+	var out strings.Builder
+	writeClusterUpkeep(&out, []member.Status{
+		{Member: member.Member{Name: "cp1"}, Time: ahead, Snapshots: member.SnapshotStatus{Newest: member.Snapshot{Time: ahead.Add(-9 * time.Hour), Revision: 1, SHA256: "a"}}},
+		{Member: member.Member{Name: "cp2"}, Time: now, Snapshots: member.SnapshotStatus{Newest: member.Snapshot{Time: now.Add(-3 * time.Hour), Revision: 2, SHA256: "b"}}},
+	})
+	if !strings.HasPrefix(out.String(), "snapshot: 3 h old, revision 2,") {
+		t.Errorf("got %q", out.String())
+	}
+}

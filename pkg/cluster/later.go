@@ -46,12 +46,10 @@ func refusedBy45a8af9(root *yaml.Node) []string {
 	return nil
 }
 
-// 6396cf5 needs a bucket, the key in the file, and a region for AWS.
+// 6396cf5 needs the S3 key in the file.
 func refusedBy6396cf5(root *yaml.Node) []string {
 	const s3 = "spec.upkeep.snapshots.s3"
-	has := func(key string) bool { return scalarAt(root, s3+"."+key) != "" }
-	aws := strings.Contains(scalarAt(root, s3+".endpoint"), ".amazonaws.com")
-	if has("secretName") || !has("accessKeyID") || !has("secretAccessKey") || !has("bucket") || aws && !has("region") {
+	if scalarAt(root, s3+".secretName") != "" {
 		return []string{s3}
 	}
 	return nil

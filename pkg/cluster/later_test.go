@@ -117,7 +117,6 @@ func TestMarksOfEachRelease(t *testing.T) {
 		key    = "        accessKeyID: a\n        secretAccessKey: s\n"
 		last   = "  platform: static\n"
 	)
-	aws := strings.Replace(s3, "example.net", "amazonaws.com", 1)
 	for name, c := range map[string]struct{ today, second string }{
 		"nothing new":             {upkeep + s3 + key, upkeep + s3 + key},
 		"a key":                   {upkeep + "    future: 5%\n", upkeep},
@@ -125,8 +124,6 @@ func TestMarksOfEachRelease(t *testing.T) {
 		"nothing but new keys":    {"  upkeep:\n    future:\n      timeout: 1h\n", ""},
 		"text of several lines":   {upkeep + s3 + "        future: |\n          a\n\n          #+b\n" + key, upkeep + s3 + key},
 		"the S3 key in a Secret":  {upkeep + s3 + "        secretName: s3\n", upkeep},
-		"AWS without a region":    {upkeep + aws + key, upkeep},
-		"AWS with a region":       {upkeep + aws + key + "        region: r\n", upkeep + aws + key + "        region: r\n"},
 		"the other snapshot keys": {upkeep + s3 + "        secretName: s3\n      keep: 3\n", upkeep + "    snapshots:\n      keep: 3\n"},
 	} {
 		t.Run(name, func(t *testing.T) {

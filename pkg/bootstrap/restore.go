@@ -27,8 +27,8 @@ func asideFor(l election.Life) string { return fmt.Sprintf("before-restore-%d", 
 // orderPatience is how long a control plane stays stopped before it has the order ended.
 const orderPatience = 2 * time.Minute
 
-// keysPatience is how long a control plane asks the others for keys while the restorer is not visible.
-const keysPatience = 5 * time.Minute
+// keysTimeout is how long a control plane asks the others for keys while the restorer is not visible.
+const keysTimeout = 5 * time.Minute
 
 // lives has this server follow what the vote on restores decides.
 type lives struct {
@@ -271,7 +271,7 @@ func (l *lives) catchUpKeys(ctx context.Context, life election.Life) (doing stri
 	if err = l.takeKeys(ctx, from); err == nil {
 		return "", nil
 	}
-	if restorerVisible || l.doing != doing || l.now().Sub(l.since) < keysPatience {
+	if restorerVisible || l.doing != doing || l.now().Sub(l.since) < keysTimeout {
 		return doing, err
 	}
 	l.log.Warn("no control plane has sent the Secrets encryption keys, so this one keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)

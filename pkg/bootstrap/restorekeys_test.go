@@ -61,7 +61,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				}
 				l.tell(doing, err)
 				l.etcd = etcdAt{} // it restarts meanwhile
-				pass(keysPatience)
+				pass(keysTimeout)
 				if doing, err := l.yield(t.Context(), life); doing != "" {
 					t.Errorf("it still waits: %q, %v", doing, err)
 				}

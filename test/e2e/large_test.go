@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,12 +15,8 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const (
-	// compactionInterval replaces the API server's five minutes, and so shortens the idle hour.
-	compactionInterval = 30 * time.Second
-	// checkBudget is the longest that a write may take while no server is out of service.
-	checkBudget = time.Second
-)
+// checkBudget is the longest that a write may take while no server is out of service.
+const checkBudget = time.Second
 
 // largeCluster is three control planes with a large database.
 type largeCluster struct {
@@ -32,6 +26,7 @@ type largeCluster struct {
 	written  []string // the ConfigMaps whose creation was acknowledged
 	backup   backup
 	results  []string
+	unpin    func() // must be called before a disk is unmounted
 }
 
 // TestLargeDatabase maintains a cluster with a large database while a client writes, and then
@@ -86,8 +81,9 @@ func formLarge(t *testing.T, size int64) *largeCluster {
 	}
 	c := form(t, shape{controlPlanes: 3, kubernetes: []string{
 		"encryptSecrets: true",
-		fmt.Sprintf("apiServer: {extraArgs: [{name: etcd-compaction-interval, value: %s}]}", compactionInterval),
-		fmt.Sprintf("etcd: {extraArgs: [{name: quota-backend-bytes, value: %d}]}", max(2<<30, 3*size)),
+		// etcd blocks writes for each batch of a compaction, by default 1,000 keys. The values here
+		// are ten times the size of usual objects, so that alone would take over a second.
+		fmt.Sprintf("etcd: {extraArgs: [{name: quota-backend-bytes, value: %d}, {name: compaction-batch-limit, value: 100}]}", max(2<<30, 3*size)),
 	}})
 	c.must(c.rig.SetDiskSize(max(16<<30, 32*size))) // snapshots may take a tenth
 	c.bootAll()
@@ -98,6 +94,8 @@ func formLarge(t *testing.T, size int64) *largeCluster {
 	snapshots.Keep, snapshots.Copies, snapshots.Recipients = 1, 1, []string{identity.Recipient().String()}
 	l.save()
 	c.kubectl("create", "secret", "generic", "marker", "--from-literal", "key=value")
+	l.unpin = c.pinDatabases()
+	t.Cleanup(l.unpin)
 	began := time.Now()
 	l.fill(ballastPrefix, size)
 	l.record("fill", "%s, database file of %d MiB", since(began), l.fileSize(c.servers[0])>>20)
@@ -172,26 +170,21 @@ func (l *largeCluster) testApply() {
 	}
 }
 
-// testIdle lasts for two compactions at least, and until every member was asked for its hash. An
-// agent makes its first hourly comparison 30 s after it starts, so a restart skips the hour.
+// testIdle shortens an idle hour to two compactions and the comparison of their hashes. An agent
+// makes its first hourly comparison 30 s after it starts, so a restart skips the wait.
 func (l *largeCluster) testIdle() {
-	l.eventually(6*compactionInterval, "hashes of two compactions", func() error {
-		if l.pause(time.Second); slices.Min(l.counters(compactions)) < 2 {
-			return errors.New("etcd has not compacted twice")
-		}
-		return nil
-	})
-	for _, s := range l.servers {
-		l.sh(s, "systemctl restart muster")
-	}
-	compacted, asked := l.counters(compactions), l.counters(hashRequests)
 	l.inService("idle", func() {
-		l.eventually(8*compactionInterval, "a comparison of the members' hashes", func() error {
+		l.compact()
+		l.compact()
+		asked := l.counters(hashRequests)
+		for _, s := range l.servers {
+			l.sh(s, "systemctl restart muster")
+		}
+		l.eventually(2*time.Minute, "a comparison of the members' hashes", func() error {
 			l.pause(5 * time.Second)
-			nowCompacted, nowAsked := l.counters(compactions), l.counters(hashRequests)
-			for i, s := range l.servers {
-				if c, a := nowCompacted[i]-compacted[i], nowAsked[i]-asked[i]; c < 2 || a < 1 {
-					return fmt.Errorf("etcd on %s has compacted %d times, and was asked for %d hashes", s.Name, c, a)
+			for i, n := range l.counters(hashRequests) {
+				if n-asked[i] < len(l.servers) {
+					return fmt.Errorf("etcd on %s was asked for %d hashes", l.servers[i].Name, n-asked[i])
 				}
 			}
 			return nil
@@ -209,6 +202,7 @@ func (l *largeCluster) testDefragmentation() {
 	}
 	l.discard(garbagePrefix)
 	l.inTurns("defragmentation", func() {
+		l.compact()
 		l.awaitUpkeep(10*time.Minute, "smaller database files", func(s member.Status) bool {
 			for i, server := range l.servers {
 				if server.Name == s.Name && l.fileSize(server) > before[i]-extra/2 {

@@ -17,9 +17,11 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/test/faults/fabric"
@@ -159,14 +161,59 @@ func (c *formation) verify(s *rig.Server, prefix string, size int64) {
 	})
 }
 
-// discard deletes the keys under a prefix and compacts, which frees their pages in the file.
+// discard deletes the keys under a prefix. The next compaction frees their pages in the file.
 func (c *formation) discard(prefix string) {
 	c.t.Helper()
 	question, err := json.Marshal(map[string][]byte{"key": []byte(prefix), "range_end": []byte(prefix + "\xff")})
 	c.must(err)
-	var deleted struct{ Header struct{ Revision string } }
-	askEtcd(c.t, c, c.servers[0], &deleted, "kv/deleterange", string(question))
-	askEtcd(c.t, c, c.servers[0], &struct{}{}, "kv/compaction", `{"revision": "`+deleted.Header.Revision+`"}`)
+	askEtcd(c.t, c, c.servers[0], &struct{}{}, "kv/deleterange", string(question))
+}
+
+// compact does now what an API server does every five minutes, and waits for all members.
+func (c *formation) compact() {
+	c.t.Helper()
+	before := c.counters(compactions)
+	var status struct{ Header struct{ Revision string } }
+	askEtcd(c.t, c, c.servers[0], &status, "maintenance/status", "{}")
+	askEtcd(c.t, c, c.servers[0], &struct{}{}, "kv/compaction", `{"revision": "`+status.Header.Revision+`"}`)
+	c.eventually(3*time.Minute, "the compaction to end", func() error {
+		c.pause(2 * time.Second)
+		for i, n := range c.counters(compactions) {
+			if n == before[i] {
+				return fmt.Errorf("etcd on %s is still compacting", c.servers[i].Name)
+			}
+		}
+		return nil
+	})
+}
+
+// pinDatabases keeps the members' database files in memory, as etcd expects of its servers. A
+// virtual machine may evict idle pages within a minute, and a compaction that reads the file back
+// page by page then blocks writes for seconds.
+func (c *formation) pinDatabases() (unpin func()) {
+	ctx, cancel := context.WithCancel(c.ctx)
+	var pinning sync.WaitGroup
+	for _, s := range c.servers {
+		pinning.Go(func() {
+			var mapped []byte
+			var was os.FileInfo
+			for ; ctx.Err() == nil; <-time.After(5 * time.Second) {
+				f, err := os.Open(s.HostPath(databaseFile))
+				if err != nil {
+					continue
+				}
+				// The file grows, and a defragmentation replaces it.
+				if is, err := f.Stat(); err == nil && (!os.SameFile(was, is) || is.Size() > was.Size()) {
+					next, _ := unix.Mmap(int(f.Fd()), 0, int(is.Size()), unix.PROT_READ, unix.MAP_SHARED|unix.MAP_LOCKED) // at worst, writes are slow
+					_ = unix.Munmap(mapped)
+					mapped, was = next, is
+				}
+				f.Close()
+			}
+			_ = unix.Munmap(mapped)
+		})
+	}
+	return func() { cancel(); pinning.Wait() }
 }
 
 func (c *formation) fileSize(s *rig.Server) int64 {

@@ -45,6 +45,7 @@ func (l *largeCluster) snapshot() (keep func()) {
 // has no majority while the founding servers do.
 func (l *largeCluster) testRestore() {
 	cp1, cp2, cp3 := l.servers[0], l.servers[1], l.servers[2]
+	l.unpin()
 	l.must(cp3.Wipe(l.ctx))
 	l.sh(cp2, "pkill -STOP -x etcd; rm -r /var/lib/etcd/member; pkill -KILL -x etcd")
 	l.servers = []*rig.Server{cp2, cp1}
@@ -68,6 +69,7 @@ func (l *largeCluster) testRecover() {
 		l.servers = []*rig.Server{l.named("cp1")}
 		l.snapshot()()
 	}
+	l.unpin()
 	for _, s := range l.rig.Servers() {
 		l.must(s.Wipe(l.ctx))
 	}

@@ -175,6 +175,9 @@ func (c *formation) compact() {
 	before := c.counters(compactions)
 	var status struct{ Header struct{ Revision string } }
 	askEtcd(c.t, c, c.servers[0], &status, "maintenance/status", "{}")
+	record, err := json.Marshal(map[string][]byte{"key": []byte("compact_rev_key"), "value": []byte(status.Header.Revision)})
+	c.must(err)
+	askEtcd(c.t, c, c.servers[0], &struct{}{}, "kv/put", string(record))
 	askEtcd(c.t, c, c.servers[0], &struct{}{}, "kv/compaction", `{"revision": "`+status.Header.Revision+`"}`)
 	c.eventually(3*time.Minute, "the compaction to end", func() error {
 		c.pause(2 * time.Second)

@@ -33,7 +33,7 @@ var (
 )
 
 // checkDatabase compares what etcd sent with the sha256 that it sent last.
-func checkDatabase(path string) error {
+func checkDatabase(path string, stopped stopFunc) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func checkDatabase(path string) error {
 		return fmt.Errorf("%w: etcd's database ends after %d bytes, without its checksum", ErrTruncated, info.Size())
 	}
 	hash := sha256.New()
-	if _, err := io.CopyN(hash, f, info.Size()-sha256.Size); err != nil {
+	if _, err := io.CopyN(hash, stopped.reader(f), info.Size()-sha256.Size); err != nil {
 		return err
 	}
 	sum, err := io.ReadAll(f)
@@ -108,6 +108,10 @@ func create(path string, content io.Reader) error {
 
 // Unpack verifies a snapshot and writes its files to a new directory, all or none.
 func Unpack(file, dir string, keys ...age.Identity) error {
+	return unpack(file, dir, func() error { return nil }, keys...)
+}
+
+func unpack(file, dir string, stopped stopFunc, keys ...age.Identity) error {
 	f, err := os.Open(file)
 	if err != nil {
 		return err
@@ -122,9 +126,11 @@ func Unpack(file, dir string, keys ...age.Identity) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
-	switch err = extract(f, dir, keys...); {
+	switch err = extract(stopped.reader(f), dir, keys...); {
+	case stopped() != nil:
+		err = stopped()
 	case err == nil:
-		err = checkDatabase(filepath.Join(dir, Database))
+		err = checkDatabase(filepath.Join(dir, Database), stopped)
 	case errors.As(err, new(*age.NoIdentityMatchError)):
 		err = ErrOtherCluster
 	case !errors.As(err, new(*fs.PathError)):

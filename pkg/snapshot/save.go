@@ -67,9 +67,9 @@ func (s Saver) Save(ctx context.Context, by string, restored time.Time) (one mem
 		if _, _, err := writeSynced(database, func(w io.Writer) error { return s.Etcd.Stream(ctx, w) }); err != nil {
 			return err
 		}
-		err = errors.Join(checkDatabase(database), gather(dir, s.Root, besides), keepEarlierKeys(dir, keys), create(filepath.Join(dir, "snapshot.json"), bytes.NewReader(described)))
+		err = errors.Join(checkDatabase(database, ctx.Err), gather(dir, s.Root, besides), keepEarlierKeys(dir, keys), create(filepath.Join(dir, "snapshot.json"), bytes.NewReader(described)))
 		if err == nil {
-			one, err = s.add(one, func(w io.Writer) error { return pack(w, dir, recipients) })
+			one, err = s.add(one, func(w io.Writer) error { return pack(stopFunc(ctx.Err).writer(w), dir, recipients) })
 		}
 		return err
 	})
@@ -98,7 +98,7 @@ func (s Saver) TestRestore(ctx context.Context, one member.Snapshot) error {
 	}
 	const log = 128 << 20 // which etcd allocates at its start
 	return s.inWork(2*database.Size+log, func(dir string) error {
-		if err := Unpack(s.path(one), dir, key); err != nil {
+		if err := unpack(s.path(one), dir, ctx.Err, key); err != nil {
 			return err
 		}
 		if err := s.Etcd.TestRestore(ctx); err != nil {

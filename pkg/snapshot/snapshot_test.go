@@ -71,7 +71,7 @@ func (e etcd) Stream(_ context.Context, to io.Writer) error {
 	return err
 }
 func (e etcd) TestRestore(context.Context) error {
-	return checkDatabase(filepath.Join(e.s.Root, layout.SnapshotWork, Database))
+	return checkDatabase(filepath.Join(e.s.Root, layout.SnapshotWork, Database), func() error { return nil })
 }
 
 func TestSave(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// checkBudget is the longest that a write may take while no server is out of service.
+// checkBudget is the longest that a write may take while muster only checks the cluster.
 const checkBudget = time.Second
 
 // largeCluster is three control planes with a large database.
@@ -127,13 +127,13 @@ func (l *largeCluster) awaitRevision(revision uint64) {
 	l.awaitUpkeep(3*time.Minute, fmt.Sprint("revision ", revision), func(s member.Status) bool { return idle(s) && s.Spec.Revision == revision })
 }
 
-// inService runs a phase in which all servers keep serving: no write is slow, and no member
-// scans its database for a hash. The count of scans does not depend on the machine's speed.
-func (l *largeCluster) inService(phase string, run func()) {
+// inService runs a phase in which all servers keep serving: no write takes longer than limit, and
+// no member scans its database for a hash.
+func (l *largeCluster) inService(phase string, limit time.Duration, run func()) {
 	l.t.Helper()
 	before := l.counters(hashScans)
-	if w := l.whileWriting(phase, run); w.slowest > checkBudget || w.repeated > 0 {
-		l.t.Errorf("the slowest write took %s and %d were repeated, expected at most %s and none", w.slowest, w.repeated, checkBudget)
+	if w := l.whileWriting(phase, run); w.slowest > limit || w.repeated > 0 {
+		l.t.Errorf("the slowest write took %s and %d were repeated, expected at most %s and none", w.slowest, w.repeated, limit)
 	}
 	for i, n := range l.counters(hashScans) {
 		if n != before[i] {
@@ -157,7 +157,7 @@ func (l *largeCluster) testApply() {
 	for _, s := range l.servers {
 		before = append(before, l.sh(s, invocation))
 	}
-	l.inService("apply", func() {
+	l.inService("apply", checkBudget, func() {
 		l.file.Spec.Upkeep.Snapshots.Every = 12 * time.Hour
 		l.save()
 		l.awaitRevision(2)
@@ -173,7 +173,7 @@ func (l *largeCluster) testApply() {
 // testIdle shortens an idle hour to two compactions and the comparison of their hashes. An agent
 // makes its first hourly comparison 30 s after it starts, so a restart skips the wait.
 func (l *largeCluster) testIdle() {
-	l.inService("idle", func() {
+	l.inService("idle", checkBudget, func() {
 		l.compact()
 		l.compact()
 		asked := l.counters(hashRequests)
@@ -220,7 +220,8 @@ func (l *largeCluster) testDefragmentation() {
 
 func (l *largeCluster) testSnapshot() {
 	var keep func()
-	l.inService("snapshot", func() { keep = l.snapshot() })
+	// All servers share one disk, to which this phase writes the database three times.
+	l.inService("snapshot", writeTimeout, func() { keep = l.snapshot() })
 	keep()
 }
 

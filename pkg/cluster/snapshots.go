@@ -51,7 +51,7 @@ type S3 struct {
 	Addressing string `yaml:"addressing,omitempty" allowed:"path virtual"`
 	// CA has the PEM certificates of a private CA, which are trusted for the endpoint in addition
 	// to those of the operating system.
-	CA string `yaml:"ca,omitempty" example:"|"`
+	CA string `yaml:"ca,omitempty" example:"\"-----BEGIN CERTIFICATE-----…\""`
 }
 
 // Values of S3.Addressing.
@@ -114,7 +114,11 @@ func (v *validator) s3(at string, s S3) {
 	if strings.Contains(s.Endpoint, ".amazonaws.com") && s.Region == "" {
 		v.missing(at+".region", "AWS needs that of the bucket, such as eu-central-1")
 	}
-	if !bucketName.MatchString(s.Bucket) {
+	if s.Bucket == "" {
+		v.errorf(at, "add bucket, and leave its name out of the endpoint", "names no bucket")
+	} else if strings.Contains(s.Bucket, "/") {
+		v.errorf(at+".bucket", "write only the bucket here, and the folder as prefix", "%q is not the name of a bucket", abbreviate(s.Bucket))
+	} else if !bucketName.MatchString(s.Bucket) {
 		v.errorf(at+".bucket", "3 to 63 letters, digits, dots and hyphens", "%q is not the name of a bucket", abbreviate(s.Bucket))
 	} else if s.Addressing == S3Virtual && !lowercaseName.MatchString(s.Bucket) {
 		v.errorf(at+".bucket", "use addressing: path", "%q cannot be part of a host name", s.Bucket)
@@ -123,7 +127,7 @@ func (v *validator) s3(at string, s S3) {
 		v.errorf(at+".prefix", "letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
 	}
 	if s.CA != "" && (strings.Contains(s.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA))) {
-		v.errorf(at+".ca", "paste the CA's certificate after ca: |", "must be PEM certificates, without a private key")
+		v.errorf(at+".ca", "write ca: | and paste the CA's certificate below it, indented further than ca", "must be PEM certificates, without a private key")
 	}
 	switch {
 	case s.SecretName == "" && (s.AccessKeyID == "" || s.SecretAccessKey == ""):

@@ -25,12 +25,14 @@ func (u Upkeep) maxUnavailable() (n int, percent, valid bool) {
 
 func (v *validator) maxUnavailable() {
 	const at = "spec.upkeep.maxUnavailable"
-	u := v.Spec.Upkeep
+	u, workers := v.Spec.Upkeep, v.Spec.Servers.Expect-v.Spec.Servers.ControlPlanes
 	switch n, percent, valid := u.maxUnavailable(); {
 	case u.MaxUnavailable == "":
 	case !valid:
 		v.errorf(at, "write 1 to 1000, or 1% to 100%; to stop upkeep, set spec.upkeep.paused", "%q is not a number or a percentage of workers", abbreviate(u.MaxUnavailable))
 	case percent && n > 50:
 		v.warnf(at, "50% or less leaves room for the evicted pods", "%d%% of the workers would be drained at once", n)
+	case !percent && workers > 0 && n > max(1, workers/2):
+		v.warnf(at, "half of the workers or fewer leaves room for the evicted pods", "%d workers would be drained at once, and spec.servers expects %d", n, workers)
 	}
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -10,6 +11,12 @@ func TestMaxUnavailable(t *testing.T) {
 		c, problems := ParseSpec("cluster.yaml", []byte(strings.TrimRight(good, "\n")+"\n  upkeep:\n    maxUnavailable: "+value+"\n"), Beside{})
 		if err := Err(problems); (err == nil) != (want > 0) || err == nil && c.Spec.Upkeep.WorkersAtOnce(199) != want {
 			t.Errorf("%s: %d of 199 workers, %v; expected %d", value, c.Spec.Upkeep.WorkersAtOnce(199), err, want)
+		}
+	}
+	for value, warns := range map[string]bool{"1": false, "50%": false, "51%": true, "500": true} {
+		_, problems := ParseSpec("cluster.yaml", []byte(strings.TrimRight(good, "\n")+"\n  upkeep: {maxUnavailable: "+value+"}\n"), Beside{})
+		if strings.Contains(fmt.Sprint(problems), "drained at once") != warns {
+			t.Errorf("%s: %v", value, problems)
 		}
 	}
 	if n := (Upkeep{MaxUnavailable: "5%"}).WorkersAtOnce(3); n != 1 {

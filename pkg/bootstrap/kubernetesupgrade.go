@@ -88,7 +88,7 @@ func (u *kubernetesUpgrade) prepare(ctx context.Context, version string) error {
 var upgradeStages = map[plan.UpgradeStage]string{
 	plan.UpgradeKubeadm: "kubeadm upgrade runs; journalctl -u kubeadm-upgrade shows how far",
 	plan.UpgradeKubelet: "the new kubelet is on trial, and has to stay Ready for a minute",
-	plan.UpgradeFinish:  "it cleans up; a control plane may restart its etcd once",
+	plan.UpgradeFinish:  "it cleans up; a control plane whose etcd was upgraded restarts that once more",
 	plan.UpgradeBack:    "it is being rolled back",
 }
 

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -119,7 +120,10 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 		next, err = plan.UpgradeFinish, u.tryKubelet(ctx, n, f)
 	case plan.UpgradeFinish:
 		next, again = plan.UpgradeDone, true
-		err = errors.Join(u.finish(f.To), u.guardEtcd(ctx))
+		// Restarting etcd's leader fails the writes in flight, and any restart makes the others scan.
+		if err = u.finish(f.To); !f.EtcdKept {
+			err = errors.Join(err, u.guardEtcd(ctx))
+		}
 	case plan.UpgradeBack:
 		next, again = plan.UpgradeReturned, true
 		err = u.goBack(ctx, f)
@@ -159,6 +163,8 @@ func (u *Upgrades) kubeadmStage(ctx context.Context, n plan.Node, f *upgradeFile
 			return err
 		}
 	}
+	manifest, unread := os.ReadFile(u.path(etcdManifest))
+	f.EtcdKept = unread == nil && bytes.Equal(manifest, f.Former[etcdManifest])
 	for _, path := range manifests() {
 		delete(f.Former, path)
 	}

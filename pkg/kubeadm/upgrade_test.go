@@ -168,6 +168,7 @@ func all(version string) map[string]string {
 func TestUpgrade(t *testing.T) {
 	s := toUpgrade(t)
 	s.leave(layout.Kubernetes+"/tmp/kubeadm-backup-etcd-1/member/snap/db", "all Secrets")
+	etcd := s.read(etcdManifest)
 	s.begin(next)
 	last, hindered := s.end()
 	if last.Stage != plan.UpgradeDone || last.From != was || last.To != next || hindered != nil {
@@ -182,8 +183,8 @@ func TestUpgrade(t *testing.T) {
 	if config := s.read(layout.UpgradeConfig); strings.Contains(config, "etcdUpgrade: true") || !strings.Contains(config, "directory: "+layout.KubeadmPatches) {
 		t.Errorf("kubeadm is told:\n%s", config)
 	}
-	if manifest := s.read(etcdManifest); !strings.Contains(manifest, "--initial-cluster-state=existing") {
-		t.Errorf("without its data etcd would found a cluster:\n%s", manifest)
+	if manifest := s.read(etcdManifest); manifest != etcd {
+		t.Errorf("etcd was restarted, although its version stays:\n%s", manifest)
 	}
 	for _, path := range []string{layout.Local.Bin() + "/kubelet.former", layout.Kubernetes + "/tmp/kubeadm-backup-etcd-1"} {
 		if _, err := os.Stat(filepath.Join(s.root, path)); err == nil {
@@ -197,6 +198,11 @@ func TestUpgrade(t *testing.T) {
 func TestUpgradeFollows(t *testing.T) {
 	s := toUpgrade(t)
 	s.api.objects.Set(mirrorPath.Object(configurationMap).String(), `{"metadata":{"name":"kubeadm-config"},"data":{"ClusterConfiguration":"kubernetesVersion: v1.37.1\n"}}`)
+	s.kubeadm = func() error {
+		s.upgrade()
+		s.leave(etcdManifest, strings.Replace(s.read(etcdManifest), "3.6.8", "3.7.0", 1))
+		return nil
+	}
 	s.begin("v1.37.1")
 	s.kubelet = "v1.37.1"
 	if last, _ := s.end(); last.Stage != plan.UpgradeDone {
@@ -204,6 +210,9 @@ func TestUpgradeFollows(t *testing.T) {
 	}
 	if env, config := s.read(layout.UpgradeEnv), s.read(layout.UpgradeConfig); !strings.HasSuffix(env, "WORK=node\n") || !strings.Contains(config, "etcdUpgrade: true") {
 		t.Errorf("the unit gets %q and\n%s", env, config)
+	}
+	if manifest := s.read(etcdManifest); !strings.Contains(manifest, "--initial-cluster-state=existing") {
+		t.Errorf("without its data etcd would found a cluster:\n%s", manifest)
 	}
 }
 

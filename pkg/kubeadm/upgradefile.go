@@ -24,6 +24,8 @@ type upgradeFile struct {
 	First   bool              `json:"first,omitempty"`
 	Tries   int               `json:"tries,omitempty"` // of this stage that failed
 	Why     string            `json:"why,omitempty"`   // it went back, a sentence
+	// EtcdKept says that kubeadm left etcd's manifest as it was.
+	EtcdKept bool `json:"etcdKept,omitempty"`
 	// Former are the files that kubeadm writes over, by path: the way back. Manifests go when
 	// the new ones have proved good.
 	Former map[string][]byte `json:"former,omitempty"`

@@ -228,6 +228,8 @@ func (l *largeCluster) testSnapshot() {
 func (l *largeCluster) testUpgrade(next images.Next) {
 	l.inTurns("upgrade", func() {
 		l.order(next)
+		// A control plane saves another snapshot if the last one is ten minutes old.
+		l.awaitUpkeep(30*time.Minute, "the upgrade", func(s member.Status) bool { return idle(s) && s.Upkeep.Kubelet == next.Version })
 		l.awaitVersion(next.Version)
 		l.awaitHops(time.Minute, "all three to announce", l.servers...)
 	})

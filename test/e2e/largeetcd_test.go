@@ -153,7 +153,11 @@ func (c *formation) fill(prefix string, size int64) {
 func (c *formation) verify(s *rig.Server, prefix string, size int64) {
 	c.t.Helper()
 	c.eachKey(s, prefix, size, func(ctx context.Context, kv kvClient, key string) error {
-		answer, err := kv.call(ctx, "Range", []byte(key))
+		var answer []byte
+		err := c.within(time.Minute, func() (err error) { // an election fails the reads in flight
+			answer, err = kv.call(ctx, "Range", []byte(key))
+			return err
+		})
 		if err == nil && !bytes.Contains(answer, valueOf(key)) {
 			err = fmt.Errorf("%s on %s is missing or has another value", key, s.Name)
 		}

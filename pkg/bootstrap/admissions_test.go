@@ -18,7 +18,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 		fingerprint := member.Fingerprint(late.key)
 		approve := func() {
 			t.Helper()
-			if _, err := w.named(on[0]).server.ApproveKey(t.Context(), true, fingerprint); err != nil {
+			if _, err := w.named(on[0]).server().ApproveKey(t.Context(), true, fingerprint); err != nil {
 				t.Fatal(err)
 			}
 		}

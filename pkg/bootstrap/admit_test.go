@@ -29,7 +29,7 @@ var byHand = struct {
 func TestMemberWithABadName(t *testing.T) {
 	inCluster(t, 2, 1, func(t *testing.T, w *world, all []string) {
 		rows := func() []member.Member {
-			rows, err := w.named("cp1").server.Members(t.Context())
+			rows, err := w.named("cp1").server().Members(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -39,7 +39,7 @@ func TestMemberWithABadName(t *testing.T) {
 		from := agent.Caller{Inst: strings.Repeat("e", 32), HW: strings.Repeat("f", 32), Address: netip.MustParseAddr("192.0.2.66")}
 		for _, name := range []string{"", ".", "..", "=w1", "w1/../cp1", "w1?x", "W1", "w1\n", "\x1b[2J", byHand.name, "w1"} {
 			for _, signer := range all[:2] {
-				server := w.named(signer).server
+				server := w.named(signer).server()
 				_, err := server.ClaimRole(t.Context(), from, agent.RoleRequest{Name: name, Address: byHand.address, Joining: true})
 				if err == nil || strings.Contains(err.Error(), "\n") || !errors.Is(err, agent.ErrRefused) && name != "w1" {
 					t.Errorf("%s let a server be called %q: %v", signer, name, err)
@@ -55,7 +55,7 @@ func TestMemberWithABadName(t *testing.T) {
 			}
 		}
 		from.Address = netip.MustParseAddr("192.0.2.66")
-		if _, err := w.named("cp1").server.ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "taken") {
+		if _, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "taken") {
 			t.Errorf("the name of a member: %v, want the directory's answer", err)
 		}
 		if diff := cmp.Diff(before, rows(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
@@ -67,7 +67,7 @@ func TestMemberWithABadName(t *testing.T) {
 		w.formed(time.Minute, all...)
 		// From where the node is, its server gets a row.
 		from.Address = byHand.address
-		if r, err := w.named("cp1").server.ClaimRole(t.Context(), from, agent.RoleRequest{Name: byHand.name, Address: byHand.address, Joining: true}); err != nil || r.Role != member.Worker {
+		if r, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: byHand.name, Address: byHand.address, Joining: true}); err != nil || r.Role != member.Worker {
 			t.Errorf("the server of the node: %+v, %v", r, err)
 		}
 	})
@@ -78,7 +78,7 @@ func TestMemberWithTwoNetworksRejoins(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		a := w.named("w1").agent()
 		from := agent.Caller{Inst: a.self.Inst, HW: a.self.HW, Address: netip.MustParseAddr("192.0.2.66")}
-		if m, err := w.named("cp1").server.JoinMaterial(t.Context(), from); err != nil || m.Token == "" {
+		if m, err := w.named("cp1").server().JoinMaterial(t.Context(), from); err != nil || m.Token == "" {
 			t.Errorf("%+v, %v", m, err)
 		}
 	})
@@ -93,7 +93,7 @@ func TestUnknownInstanceIsNobody(t *testing.T) {
 		w.rows = append(w.rows, member.Member{Inst: member.UnknownInst(byHand.name), HW: member.UnknownHW, Name: byHand.name, Address: byHand.address, Role: member.Worker})
 		w.rows = append(w.rows, member.Member{Inst: from.Inst, HW: member.UnknownHW, Name: "cp3", Address: netip.MustParseAddr("192.0.2.3"), Role: member.ControlPlane, Phase: member.Ready})
 		w.mu.Unlock()
-		server := w.named("cp1").server
+		server := w.named("cp1").server()
 		_, keys := server.Authorities(t.Context(), from, agent.AuthoritiesRequest{PublicKey: []byte("key")})
 		_, turn := server.AcquireJoin(t.Context(), from)
 		_, token := server.JoinMaterial(t.Context(), from)

@@ -23,7 +23,7 @@ func (c fakeCalls) to(ctx context.Context, p agent.Peer) (*Server, agent.Caller,
 	defer c.w.mu.Unlock()
 	for _, s := range c.w.servers {
 		if s.address == p.Address && s.running && c.self.running {
-			return s.server, agent.Caller{Inst: c.self.inst, HW: c.self.state.Hardware.HW, Address: c.self.address}, nil
+			return s.server(), agent.Caller{Inst: c.self.inst, HW: c.self.state.Hardware.HW, Address: c.self.address}, nil
 		}
 	}
 	return nil, agent.Caller{}, fmt.Errorf("no answer from %s", p.Address)

@@ -131,7 +131,8 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 				return Fabric{}, errors.New("the address is not on this server yet")
 			}
 			w.mu.Lock()
-			s.server, s.running = server, true
+			s.connected.Store(server)
+			s.running = true
 			s.flags.Joining = spec.Spec.Join.CA != ""
 			w.mu.Unlock()
 			w.gossip()

@@ -164,7 +164,7 @@ func TestFoundingPlaceAndApproval(t *testing.T) {
 		w.powerOn(meant)
 		w.powerOn(other)
 		w.awaitKnock(meant, "it has no invitation")
-		server := w.named("cp2").server
+		server := w.named("cp2").server()
 		if _, err := server.ApproveServer(t.Context(), true, meant.state.Hardware.HW); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("an approval by hardware ID: %v", err)
 		}
@@ -262,7 +262,7 @@ func TestKnocksCostNothing(t *testing.T) {
 		for i := range 5000 {
 			from := agent.Caller{Inst: fmt.Sprintf("%032x", 5000+i), HW: fmt.Sprintf("%032x", 9000+i), Address: netip.AddrFrom4([4]byte{10, 9, 9, byte(i % 250)})}
 			request := agent.EnrolRequest{CSR: fmt.Appendf(nil, "%s/key %d", from.Inst, i), Knock: agent.Knock{Name: "\x1b[2J"}}
-			if _, err := w.named("cp1").server.Enrol(t.Context(), from, request); !errors.Is(err, agent.ErrUnapproved) {
+			if _, err := w.named("cp1").server().Enrol(t.Context(), from, request); !errors.Is(err, agent.ErrUnapproved) {
 				t.Fatal(err)
 			}
 		}
@@ -280,13 +280,13 @@ func TestKnocksCostNothing(t *testing.T) {
 func TestWhatTheSecretStillOpens(t *testing.T) {
 	behindDoor(t, 1, 1, nil, func(t *testing.T, w *world, _ []string) {
 		cp1, w1 := w.named("cp1"), w.named("w1")
-		if st := cp1.server.StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().board.read().Decree {
+		if st := cp1.server().StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().board.read().Decree {
 			t.Errorf("status for anybody: %+v", st)
 		}
-		if _, err := cp1.server.Supersede(t.Context(), false, election.Supersede{}, ""); !errors.Is(err, agent.ErrRefused) {
+		if _, err := cp1.server().Supersede(t.Context(), false, election.Supersede{}, ""); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("supersede: %v", err)
 		}
-		if _, err := cp1.server.Keys(t.Context(), agent.Caller{Inst: w1.inst, Key: "another"}, agent.KeysRequest{}); !errors.Is(err, agent.ErrRefused) {
+		if _, err := cp1.server().Keys(t.Context(), agent.Caller{Inst: w1.inst, Key: "another"}, agent.KeysRequest{}); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("the keys for a member's name with another key: %v", err)
 		}
 		sender, m := fenceQuestion(election.Message{Kind: election.MsgTell, Name: "cp1"})
@@ -299,7 +299,7 @@ func TestWhatTheSecretStillOpens(t *testing.T) {
 // A new agent CA needs every control plane, and no worker. Workers hear who was removed.
 func TestRotateAgentCA(t *testing.T) {
 	behindDoor(t, 3, 2, nil, func(t *testing.T, w *world, on []string) {
-		server := w.named("cp1").server
+		server := w.named("cp1").server()
 		w.powerOff("w2")
 		w.powerOff("cp3")
 		if _, err := server.RotateAgentCA(t.Context(), true); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "cp3") {
@@ -307,7 +307,7 @@ func TestRotateAgentCA(t *testing.T) {
 		}
 		w.boot("cp3")
 		w.formed(2*time.Minute, "cp3")
-		if _, err := w.named("w1").server.RotateAgentCA(t.Context(), true); !errors.Is(err, errOnWorker) {
+		if _, err := w.named("w1").server().RotateAgentCA(t.Context(), true); !errors.Is(err, errOnWorker) {
 			t.Errorf("on a worker: %v", err)
 		}
 		for _, want := range []error{nil, agent.ErrRefused} {
@@ -344,7 +344,7 @@ func TestWhatAWorkerOpens(t *testing.T) {
 			"a new key of Secrets": calls.SetEncryption(ctx, plane, agent.NewEncryption{}),
 			"the turn to join":     failed(calls.AcquireJoin(ctx, plane)),
 			"kubeadm's edits":      failed(calls.Upkeep(ctx, plane, agent.UpkeepRequest{Step: agent.UpkeepEdits})),
-			"an approval":          failed(calls.self.server.ApproveKey(ctx, true, member.Fingerprint("key"))),
+			"an approval":          failed(calls.self.server().ApproveKey(ctx, true, member.Fingerprint("key"))),
 		} {
 			if !errors.Is(err, agent.ErrRefused) {
 				t.Errorf("%s: %v", what, err)

@@ -220,7 +220,7 @@ func TestLeaveListsOnce(t *testing.T) {
 		w.setPods("w1", operatorPod, heldPod)
 		order := func(yes bool, order LeaveOrder, want string) {
 			t.Helper()
-			if _, err := w.named("w1").server.Leaving(t.Context(), yes, order); err != nil || w.podUIDs("w1") != want {
+			if _, err := w.named("w1").server().Leaving(t.Context(), yes, order); err != nil || w.podUIDs("w1") != want {
 				t.Fatalf("pods %q, expected %q; %v", w.podUIDs("w1"), want, err)
 			}
 			pass(10 * time.Second)

@@ -63,7 +63,7 @@ func (w *world) wantOneKey(t *testing.T, planes int) string {
 func (w *world) rotateKeys(t *testing.T, begin bool, on ...string) (last Rotation, err error) {
 	t.Helper()
 	for i := range 300 {
-		last, err = w.named(on[i%len(on)]).server.RotateEncryption(t.Context(), true, begin)
+		last, err = w.named(on[i%len(on)]).server().RotateEncryption(t.Context(), true, begin)
 		if begin = begin && last.Step == ""; err != nil || last.Done {
 			return last, err
 		}
@@ -97,11 +97,11 @@ func TestControlPlanesGetTheKeysOfSecrets(t *testing.T) {
 		}
 		// Nobody but control planes gets it.
 		worker := w.named("w1").agent().self
-		reply, err := w.named("cp1").server.Encryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.EncryptionRequest{PublicKey: []byte("w1")})
+		reply, err := w.named("cp1").server().Encryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.EncryptionRequest{PublicKey: []byte("w1")})
 		if !errors.Is(err, agent.ErrRefused) || len(reply.Sealed) > 0 {
 			t.Errorf("a worker got %+v, %v", reply, err)
 		}
-		if err := w.named("cp1").server.SetEncryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.NewEncryption{}); !errors.Is(err, agent.ErrRefused) {
+		if err := w.named("cp1").server().SetEncryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.NewEncryption{}); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("a worker gives keys: %v", err)
 		}
 	})
@@ -153,7 +153,7 @@ func TestRotateTheKeyOfSecrets(t *testing.T) {
 				w.form()
 				w.fill()
 				before := w.keysOf()["cp1"]
-				look, err := w.named("cp2").server.RotateEncryption(t.Context(), false, true)
+				look, err := w.named("cp2").server().RotateEncryption(t.Context(), false, true)
 				if err != nil || look.Done || look.Step != "" || w.keysOf()["cp1"] != before {
 					t.Errorf("only looking: %+v, %v", look, err)
 				}
@@ -192,7 +192,7 @@ func TestRotationNeedsEveryControlPlane(t *testing.T) {
 		w.boot("cp3")
 		w.formed(5*time.Minute, "cp3")
 		// It goes again in the middle.
-		if r, err := w.named("cp1").server.RotateEncryption(t.Context(), true, true); err != nil || r.Step != encryption.Spread {
+		if r, err := w.named("cp1").server().RotateEncryption(t.Context(), true, true); err != nil || r.Step != encryption.Spread {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		w.powerOff("cp3")
@@ -213,7 +213,7 @@ func TestRotationWaitsForOwnTurn(t *testing.T) {
 	inWorld(t, 2, 0, func(t *testing.T, w *world) {
 		w.book.vault.encrypts = true
 		w.form()
-		server := w.named("cp1").server
+		server := w.named("cp1").server()
 		directory := server.encryptionServer.directory
 		turn, err := directory.takeTurn(t.Context(), "certificates")
 		if err != nil || !turn.Granted {
@@ -235,7 +235,7 @@ func TestKeysOfSecretsAreCompared(t *testing.T) {
 	inWorld(t, 2, 0, func(t *testing.T, w *world) {
 		w.book.vault.encrypts = true
 		w.form()
-		server := w.named("cp1").server
+		server := w.named("cp1").server()
 		from := agent.Caller{Inst: w.named("cp2").inst, HW: w.named("cp2").state.Hardware.HW}
 		stands, err := server.Encryption(t.Context(), from, agent.EncryptionRequest{PublicKey: []byte("cp2")})
 		if err != nil || !stands.Serves || !stands.Loaded || len(stands.Sealed) == 0 {
@@ -265,7 +265,7 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 		w.book.vault.encrypts = true
 		w.form()
 		w.fill()
-		server := w.named("cp1").server
+		server := w.named("cp1").server()
 		var former encryption.Keys
 		for begin := true; !server.rewrite.done; begin = false {
 			r, err := server.RotateEncryption(t.Context(), true, begin)
@@ -283,7 +283,7 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 		// Another one has all of them switch, and stops.
 		for r := (Rotation{}); r.Step != encryption.Switch; pass(2 * time.Second) {
 			var err error
-			if r, err = w.named("cp2").server.RotateEncryption(t.Context(), true, false); err != nil {
+			if r, err = w.named("cp2").server().RotateEncryption(t.Context(), true, false); err != nil {
 				t.Fatal(err)
 			}
 		}

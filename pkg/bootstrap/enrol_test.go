@@ -23,7 +23,7 @@ func TestEnrolmentBindsTheKey(t *testing.T) {
 				s := w.named(victim)
 				from := agent.Caller{Inst: s.inst, HW: s.state.Hardware.HW, Address: s.address}
 				enrol := func(key string) error {
-					_, err := w.named(signer).server.Enrol(t.Context(), from, agent.EnrolRequest{CSR: []byte(s.inst + "/" + key)})
+					_, err := w.named(signer).server().Enrol(t.Context(), from, agent.EnrolRequest{CSR: []byte(s.inst + "/" + key)})
 					return err
 				}
 				if err := enrol("key of a liar"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "poses as it") {

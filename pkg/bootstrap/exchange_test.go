@@ -158,7 +158,7 @@ func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 			}
 		})
 		for _, name := range []string{"cp1", "w2"} {
-			st := w.named(name).server.Status(t.Context())
+			st := w.named(name).server().Status(t.Context())
 			if diff := cmp.Diff(member.AgentStatus{SHA256: "new"}, st.Agent); diff != "" || st.Problem != "" {
 				t.Errorf("%s says (-want +got)\n%s\nproblem %q", name, diff, st.Problem)
 			}
@@ -189,7 +189,7 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 			"w1":  {SHA256: "old", Pinned: "new", State: member.AgentReturned, Detail: why},
 			"cp1": {SHA256: "old", Pinned: "new", State: member.AgentHeld, Detail: "w1 tried it and went back: " + why},
 		} {
-			st := w.named(name).server.Status(t.Context())
+			st := w.named(name).server().Status(t.Context())
 			if diff := cmp.Diff(want, st.Agent); diff != "" {
 				t.Errorf("%s says (-want +got)\n%s", name, diff)
 			}
@@ -207,7 +207,7 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 				t.Errorf("programs that are kept (-want +got)\n%s", diff)
 			}
 		})
-		if st := w.named("cp1").server.Status(t.Context()); st.Problem != "" {
+		if st := w.named("cp1").server().Status(t.Context()); st.Problem != "" {
 			t.Errorf("the problem stays: %q", st.Problem)
 		}
 	})
@@ -226,7 +226,7 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 		pass(time.Minute)
 		for range 20 { // whenever it is asked
 			const want = "the upgrade to bootstrap new is stuck, and all other servers wait for it: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
-			if got := w.named("w1").server.Status(t.Context()).Agent; got.State != member.AgentTrial || got.Detail != want {
+			if got := w.named("w1").server().Status(t.Context()).Agent; got.State != member.AgentTrial || got.Detail != want {
 				t.Fatalf("w1 says %+v", got)
 			}
 			pass(700 * time.Millisecond)
@@ -243,7 +243,7 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 				t.Errorf("order (-want +got)\n%s\nw1 runs %q", diff, p.running["w1"])
 			}
 		})
-		if got := w.named("w1").server.Status(t.Context()).Agent; got.State != "" || got.Detail != "" {
+		if got := w.named("w1").server().Status(t.Context()).Agent; got.State != "" || got.Detail != "" {
 			t.Errorf("w1 says %+v", got)
 		}
 	})

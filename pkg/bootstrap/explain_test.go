@@ -71,7 +71,7 @@ func pass(d time.Duration) {
 
 // status is what a server says of itself to the others and to a person.
 func (w *world) status(name string) member.Status {
-	return w.named(name).server.Status(w.t.Context())
+	return w.named(name).server().Status(w.t.Context())
 }
 
 // One server more than expected is named by all, although they may vote and have
@@ -108,7 +108,7 @@ func TestMissingIsInStatus(t *testing.T) {
 		w.boot(here...)
 		w.formed(time.Hour, here...)
 		for _, name := range here {
-			list := w.named(name).server.Servers(t.Context())
+			list := w.named(name).server().Servers(t.Context())
 			want := "1 of 5 expected servers never answered, or were removed; the cluster was formed without them, they join when they are powered on; " +
 				"of the addresses in spec.discovery nobody is at " + w.named("w2").address.String()
 			if last := list[len(list)-1]; len(list) != 5 || last.Name != "" || last.Problem != want {
@@ -117,7 +117,7 @@ func TestMissingIsInStatus(t *testing.T) {
 		}
 		w.boot("w2")
 		w.formed(time.Hour, "w2")
-		for _, s := range w.named("cp2").server.Servers(t.Context()) {
+		for _, s := range w.named("cp2").server().Servers(t.Context()) {
 			if s.Name == "" {
 				t.Errorf("all are here, and there is still %q", s.Problem)
 			}

@@ -43,7 +43,7 @@ func (w *world) answering(limit time.Duration, generation uint64, names ...strin
 
 // problemOf is what status on a server says is wrong.
 func (w *world) problemOf(name string) string {
-	return w.named(name).server.Status(w.t.Context()).Problem
+	return w.named(name).server().Status(w.t.Context()).Problem
 }
 
 func TestLeaseOfAFormedCluster(t *testing.T) {
@@ -304,7 +304,7 @@ func testOlderGeneration(t *testing.T, keys bool) {
 	inWorld(t, 1, 1, func(t *testing.T, w *world) {
 		w.formBook("cp1", "w1")
 		cp, guest := w.named("cp1"), agent.Caller{Inst: fmt.Sprintf("%032x", 77), HW: fmt.Sprintf("%032x", 78)}
-		if _, err := cp.server.ClaimRole(t.Context(), guest, agent.RoleRequest{Name: "guest", Address: netip.MustParseAddr("10.0.0.77"), Joining: true}); err != nil {
+		if _, err := cp.server().ClaimRole(t.Context(), guest, agent.RoleRequest{Name: "guest", Address: netip.MustParseAddr("10.0.0.77"), Joining: true}); err != nil {
 			t.Fatal(err)
 		}
 		w.mu.Lock()
@@ -314,10 +314,10 @@ func testOlderGeneration(t *testing.T, keys bool) {
 		w.mu.Unlock()
 		const why = "drops generation 0 of the directory for generation 1"
 		if keys {
-			if reply, err := cp.server.Authorities(t.Context(), guest, agent.AuthoritiesRequest{}); reply.Sealed != nil || !strings.Contains(fmt.Sprint(err), why) {
+			if reply, err := cp.server().Authorities(t.Context(), guest, agent.AuthoritiesRequest{}); reply.Sealed != nil || !strings.Contains(fmt.Sprint(err), why) {
 				t.Errorf("CA keys by an older generation: %v", err)
 			}
-		} else if _, err := cp.server.JoinMaterial(t.Context(), guest); !strings.Contains(fmt.Sprint(err), why) {
+		} else if _, err := cp.server().JoinMaterial(t.Context(), guest); !strings.Contains(fmt.Sprint(err), why) {
 			t.Errorf("join material from an older generation: %v", err)
 		}
 		if _, ok := w.book.mirror[guest.Inst]; ok {

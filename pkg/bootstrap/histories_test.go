@@ -56,7 +56,7 @@ func TestAnotherSpecOfThatNumber(t *testing.T) {
 		w.mu.Unlock()
 		pass(time.Minute)
 		for _, name := range []string{"cp1", "cp2"} {
-			if got := w.named(name).server.Status(t.Context()).Problem; !strings.Contains(got, "this server runs by another revision 1 of the spec than the cluster") {
+			if got := w.named(name).server().Status(t.Context()).Problem; !strings.Contains(got, "this server runs by another revision 1 of the spec than the cluster") {
 				t.Errorf("%s has the problem %q", name, got)
 			}
 		}
@@ -65,7 +65,7 @@ func TestAnotherSpecOfThatNumber(t *testing.T) {
 		}
 		pass(time.Minute)
 		for _, name := range []string{"cp1", "cp2"} {
-			s := w.named(name).server.Status(t.Context())
+			s := w.named(name).server().Status(t.Context())
 			if s.Problem != "" || s.Spec.Revision != 2 || !strings.Contains(w.named(name).kept.Text, "v1.37.3") {
 				t.Errorf("%s runs by revision %d, problem %q", name, s.Spec.Revision, s.Problem)
 			}

@@ -90,7 +90,7 @@ func TestJoiningControlPlanes(t *testing.T) {
 		boot("cp5")
 		// Those that joined are none of the expected ones, and do not know these.
 		for on, want := range map[string]string{"cp1": "1 of 4 expected servers never answered", "w1": "1 of 4 expected servers never answered", "cp4": "", "cp5": ""} {
-			list := w.named(on).server.Servers(t.Context())
+			list := w.named(on).server().Servers(t.Context())
 			if last := list[len(list)-1]; (want == "") != (last.Name != "") || !strings.HasPrefix(last.Problem, want) {
 				t.Errorf("the last line of status on %s is %+v", on, last)
 			}
@@ -125,7 +125,7 @@ func TestJoiningSuperseded(t *testing.T) {
 		w.boot("cp2")
 		pass(time.Minute)
 		order := election.Supersede{Dead: w.named("cp1").state.Hardware.HW}
-		if _, err := w.named("cp2").server.Supersede(t.Context(), true, order, "w1,w2,w8"); err != nil {
+		if _, err := w.named("cp2").server().Supersede(t.Context(), true, order, "w1,w2,w8"); err != nil {
 			t.Fatal(err)
 		}
 		w.formed(10*time.Minute, "cp2")

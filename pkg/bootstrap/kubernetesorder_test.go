@@ -113,7 +113,7 @@ func (w *world) ordering(yes bool, version string, pins []cluster.Pin) (Revision
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return w.named("cp1").server.Apply(w.t.Context(), yes, s.Text, nil)
+	return w.named("cp1").server().Apply(w.t.Context(), yes, s.Text, nil)
 }
 
 // runs says what the cluster runs, as kubeadm wrote it down.

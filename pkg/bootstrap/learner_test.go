@@ -82,13 +82,13 @@ func TestEtcdIsBehind(t *testing.T) {
 	inCluster(t, 3, 0, func(t *testing.T, w *world, _ []string) {
 		cp1, cp3 := w.named("cp1"), w.named("cp3")
 		cp1.behind, cp1.knowsLearner = "cp3", true
-		if err := cp1.server.dropLearners(t.Context(), member.Member{Name: "cp4", Address: netip.MustParseAddr("10.0.0.99")}); err != nil {
+		if err := cp1.server().dropLearners(t.Context(), member.Member{Name: "cp4", Address: netip.MustParseAddr("10.0.0.99")}); err != nil {
 			t.Error(err)
 		}
 		cp1.knowsLearner = false
 		for _, step := range []agent.LeaveStep{agent.LeaveEtcd, agent.LeaveEnd} {
 			cp1.behind = "cp3"
-			_, err := cp1.server.Leave(t.Context(), agent.Caller{Inst: cp3.inst}, agent.LeaveRequest{Step: step})
+			_, err := cp1.server().Leave(t.Context(), agent.Caller{Inst: cp3.inst}, agent.LeaveRequest{Step: step})
 			if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "the etcd of this server does not know yet that cp3 is a member") {
 				t.Errorf("%s: %v", step, err)
 			}

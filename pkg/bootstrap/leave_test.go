@@ -42,7 +42,7 @@ func TestLeave(t *testing.T) {
 			{Namespace: "default", Name: "web", Owner: "ReplicaSet"}, {Namespace: "default", Name: "bare"},
 			{Namespace: "kube-system", Name: "proxy", Owner: "DaemonSet"}, {Namespace: "kube-system", Name: "etcd", Static: true},
 		}}
-		told, err := s.server.Leaving(t.Context(), false, OrderLeave)
+		told, err := s.server().Leaving(t.Context(), false, OrderLeave)
 		text := strings.Join(told, "\n")
 		if err != nil || !strings.Contains(text, "drained: 2 pods") || !strings.Contains(text, "restarts the pod default/bare") || strings.Contains(text, "2 voters are left") != plane {
 			t.Fatalf("the plan: %v\n%s", err, text)
@@ -51,12 +51,12 @@ func TestLeave(t *testing.T) {
 			t.Fatalf("the plan did %q", got)
 		}
 		for round, want := range [][]string{{"default/web: terminating", "default/bare: terminating"}, {}} {
-			left, err := s.server.Leaving(t.Context(), true, OrderDrain)
+			left, err := s.server().Leaving(t.Context(), true, OrderDrain)
 			if diff := cmp.Diff(want, left); err != nil || diff != "" {
 				t.Fatalf("round %d of the drain: %v (-want +got)\n%s", round, err, diff)
 			}
 		}
-		if _, err := s.server.Leaving(t.Context(), true, OrderLeave); err != nil {
+		if _, err := s.server().Leaving(t.Context(), true, OrderLeave); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitLeft(name)
@@ -98,7 +98,7 @@ func TestLeaveIsInterrupted(t *testing.T) {
 		t.Run(string(step), func(t *testing.T) {
 			inCluster(t, 3, 0, func(t *testing.T, w *world, _ []string) {
 				w.graves.answersLost = map[agent.LeaveStep]bool{step: true}
-				if _, err := w.named("cp2").server.Leaving(t.Context(), true, OrderLeave); err != nil {
+				if _, err := w.named("cp2").server().Leaving(t.Context(), true, OrderLeave); err != nil {
 					t.Fatal(err)
 				}
 				done := map[agent.LeaveStep]string{agent.LeaveEtcd: "etcd of cp2", agent.LeaveEnd: "node cp2"}[step]
@@ -145,12 +145,12 @@ func TestLeaveIsRefused(t *testing.T) {
 					w.powerOff(name)
 				}
 				for _, yes := range []bool{false, true} {
-					_, err := w.named("cp1").server.Leaving(t.Context(), yes, OrderLeave)
+					_, err := w.named("cp1").server().Leaving(t.Context(), yes, OrderLeave)
 					if !errors.Is(err, c.kind) || !strings.Contains(err.Error(), c.want) {
 						t.Errorf("yes=%t: %v, expected %q", yes, err, c.want)
 					}
 				}
-				if _, err := w.named("cp1").server.Leaving(t.Context(), true, "go"); err == nil {
+				if _, err := w.named("cp1").server().Leaving(t.Context(), true, "go"); err == nil {
 					t.Error("an order that nobody knows is carried out")
 				}
 				if got := w.departedNow(); len(got) > 0 || w.named("cp1").Done(StepLeaving) {
@@ -165,7 +165,7 @@ func TestLeaveIsRefused(t *testing.T) {
 func TestLeaveDrainIsHeld(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		w.graves.pods = map[string][]plan.Pod{"w1": {{Namespace: "shop", Name: "held", Owner: "StatefulSet"}}}
-		left, err := w.named("w1").server.Leaving(t.Context(), true, OrderDrain)
+		left, err := w.named("w1").server().Leaving(t.Context(), true, OrderDrain)
 		if err != nil || len(left) != 1 || !strings.HasPrefix(left[0], "shop/held: the disruption budget") {
 			t.Errorf("%q, %v", left, err)
 		}

@@ -86,8 +86,8 @@ func TestAlarm(t *testing.T) {
 			d.failed = []member.Check{{Name: "kubelet", State: member.CheckFail, Text: "the kubelet does not run", Since: time.Now()}}
 		})
 		pass(5 * time.Minute)
-		_, causes := w.named("w2").server.Diagnose(t.Context())
-		_, kinds := w.named("w1").server.Measured(t.Context())
+		_, causes := w.named("w2").server().Diagnose(t.Context())
+		_, kinds := w.named("w1").server().Measured(t.Context())
 		d.with(func() {
 			if len(causes) != 1 || len(d.console) != 2 || d.console[1] != "muster: PROBLEM: "+causes[0].Text || d.node != causes[0].Text || !slices.Equal(kinds, []string{"kubelet"}) {
 				t.Errorf("causes %v, console %q, node %q, metrics %v", causes, d.console, d.node, kinds)
@@ -114,7 +114,7 @@ func TestDiagnoseIsQuick(t *testing.T) {
 			w.powerOff(name)
 		}
 		began := time.Now()
-		servers, causes := w.named(all[99]).server.Diagnose(t.Context())
+		servers, causes := w.named(all[99]).server().Diagnose(t.Context())
 		if took := time.Since(began); took >= 3*time.Second || len(servers) != 100 || len(causes) != 2 || causes[0].Kind != diagnosis.NoControlPlane {
 			t.Errorf("after %s: %d servers, %v", took, len(servers), causes)
 		}
@@ -131,7 +131,7 @@ func TestHistories(t *testing.T) {
 		w.powerOff("w1")
 		w.boot("w1")
 		w.formed(time.Minute, "w1")
-		histories := w.named("cp1").server.Histories(t.Context())
+		histories := w.named("cp1").server().Histories(t.Context())
 		for _, h := range histories {
 			if off := h.Marks[0].At.Sub(began); off.Abs() > 10*time.Millisecond {
 				t.Errorf("%s began after %s", h.Name, off)
@@ -152,13 +152,13 @@ func TestJournalsAreForControlPlanes(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		pass(time.Minute)
 		cp1, w1 := w.named("cp1"), w.named("w1")
-		if all, err := cp1.server.Archives(t.Context()); err != nil || len(all) != 1 || all[0].Name != "w1" || string(all[0].Data) != "tar" {
+		if all, err := cp1.server().Archives(t.Context()); err != nil || len(all) != 1 || all[0].Name != "w1" || string(all[0].Data) != "tar" {
 			t.Errorf("%+v, %v", all, err)
 		}
-		if _, err := cp1.server.Look(t.Context(), agent.Caller{Inst: w1.inst}, agent.LookRequest{Support: true}); !errors.Is(err, agent.ErrRefused) {
+		if _, err := cp1.server().Look(t.Context(), agent.Caller{Inst: w1.inst}, agent.LookRequest{Support: true}); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("a worker asks: %v", err)
 		}
-		if got := fmt.Sprint(w1.server.CallBack(t.Context(), []uint16{1, 2})); got != "map[cp1:[2]]" {
+		if got := fmt.Sprint(w1.server().CallBack(t.Context(), []uint16{1, 2})); got != "map[cp1:[2]]" {
 			t.Errorf("not reached: %s", got)
 		}
 	})

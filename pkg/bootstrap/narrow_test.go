@@ -81,7 +81,7 @@ func TestSpecForBothReleases(t *testing.T) {
 		worker := agent.Caller{Inst: w.named("w2").inst}
 		answer := func(r agent.SpecRequest) string {
 			t.Helper()
-			got, err := w.named("cp1").server.Spec(t.Context(), worker, r)
+			got, err := w.named("cp1").server().Spec(t.Context(), worker, r)
 			switch {
 			case err != nil:
 				t.Fatal(err)
@@ -141,7 +141,7 @@ func TestSpecAsksForARow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newGrowing(t)
 		defer w.shutdown()
-		if _, err := w.named("cp1").server.Spec(t.Context(), agent.Caller{Inst: strings.Repeat("9", 32)}, agent.SpecRequest{}); !errors.Is(err, agent.ErrRefused) {
+		if _, err := w.named("cp1").server().Spec(t.Context(), agent.Caller{Inst: strings.Repeat("9", 32)}, agent.SpecRequest{}); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("%v, expected a refusal", err)
 		}
 	})

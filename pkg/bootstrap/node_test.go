@@ -96,7 +96,7 @@ func TestDeletionDecides(t *testing.T) {
 func TestLeavingServerDoesNotComeBack(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, _ []string) {
 		for _, name := range []string{"w1", "cp2"} {
-			if _, err := w.named(name).server.Leaving(t.Context(), true, OrderLeave); err != nil {
+			if _, err := w.named(name).server().Leaving(t.Context(), true, OrderLeave); err != nil {
 				t.Fatal(err)
 			}
 			w.deleteNode(name)

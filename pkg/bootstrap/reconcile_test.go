@@ -40,7 +40,7 @@ func (w *world) stored() runningCluster {
 // rotateSteps is bootstrap rotate encryption, interrupted after some steps.
 func (w *world) rotateSteps(on string, steps int) {
 	for i := range steps {
-		if r, err := w.named(on).server.RotateEncryption(w.t.Context(), true, i == 0); err != nil || r.Done {
+		if r, err := w.named(on).server().RotateEncryption(w.t.Context(), true, i == 0); err != nil || r.Done {
 			return
 		}
 		pass(41 * time.Second) // until the API servers have loaded their keys
@@ -70,7 +70,7 @@ func (w *world) upgradeByKubeadm(name string) {
 func TestRotationStartsOverAfterRestore(t *testing.T) {
 	inVault(t, 1, true, func(t *testing.T, w *world, _ []string) {
 		before, cp1 := w.saveArchive("cp1", func() {}), w.named("cp1")
-		if w.rotateSteps("cp1", 3); !cp1.server.rewrite.done {
+		if w.rotateSteps("cp1", 3); !cp1.server().rewrite.done {
 			t.Fatal("the Secrets were not rewritten")
 		}
 		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Stopped = true })
@@ -103,7 +103,7 @@ func TestRestoreReconciles(t *testing.T) {
 		if runs := w.stored(); !runs.encrypts() || runs.Version != "v1.37.1" {
 			t.Errorf("kubeadm-config has %+v", runs)
 		}
-		if rows, err := w.named("cp1").server.Members(t.Context()); err != nil || len(rows) != len(all) {
+		if rows, err := w.named("cp1").server().Members(t.Context()); err != nil || len(rows) != len(all) {
 			t.Errorf("the directory lists %v, %v", rows, err)
 		}
 		w.eventually(10*time.Minute, "the renewal of the CAs", func() error { return w.hasDone("ca cp3") })
@@ -160,7 +160,7 @@ func TestRestoreOnNewServer(t *testing.T) {
 // An agent that restarts during a restore may reach the API server before its fence has started.
 func TestHandOverWaitsForTheDecree(t *testing.T) {
 	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
-		early := *w.named("cp1").server.rebuilder
+		early := *w.named("cp1").server().rebuilder
 		early.session = &session{self: early.self, fabric: early.fabric, fence: &fence{}}
 		err := early.handOver(t.Context(), election.Life{Number: 1})
 		if lease, _, _ := early.directory.authority.Lease(t.Context()); err == nil || lease.CAHash == "" {

@@ -65,7 +65,7 @@ func (w *world) note(text string) error {
 func TestReplace(t *testing.T) {
 	everyKind(t, func(t *testing.T, w *world, all []string, victim string) {
 		others := slices.DeleteFunc(slices.Clone(all), func(n string) bool { return n == victim })
-		operator := w.named(others[0]).server
+		operator := w.named(others[0]).server()
 		replace := func(yes bool) (string, error) {
 			told, err := operator.Replace(t.Context(), yes, victim)
 			return strings.Join(told, "\n"), err
@@ -127,7 +127,7 @@ func TestReplaceTakesTheTurn(t *testing.T) {
 			w.holder = inst
 		}
 		turn(w.named("w1").inst)
-		operator := w.named("cp1").server
+		operator := w.named("cp1").server()
 		_, err := operator.Replace(t.Context(), true, "cp3")
 		if !errors.Is(err, agent.ErrNotReady) || !strings.HasPrefix(err.Error(), "w1 is joining, and the members of etcd change one at a time") {
 			t.Errorf("while another joins: %v", err)
@@ -150,7 +150,7 @@ func TestReplaceKeepsEtcd(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, _ []string) {
 		w.powerOff("cp2")
 		w.powerOff("cp3")
-		_, err := w.named("cp1").server.Replace(t.Context(), true, "cp3")
+		_, err := w.named("cp1").server().Replace(t.Context(), true, "cp3")
 		if !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "1 are healthy and 2 are needed; start first: cp2") {
 			t.Errorf("%v, expected a refusal for etcd's sake", err)
 		}

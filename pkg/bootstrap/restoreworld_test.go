@@ -285,7 +285,7 @@ func (w *world) survive(d disaster, planes []string) {
 		w.boot(d.on)
 	}
 	w.awaitRestored(d.on)
-	rows, err := s.server.Members(w.t.Context())
+	rows, err := s.server().Members(w.t.Context())
 	if err != nil {
 		w.t.Fatal(err)
 	}

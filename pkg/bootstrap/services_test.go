@@ -204,7 +204,7 @@ func TestServicesAreAnnounced(t *testing.T) {
 		pass(10 * time.Second)
 		silent("a new agent without the API")
 
-		status := w.named("w1").server.Status(t.Context()).Network.Services
+		status := w.named("w1").server().Status(t.Context()).Network.Services
 		if status == nil || status.InUse != 2 || status.Addresses != 8 || !strings.Contains(status.Excluded, "exclude-from-external") {
 			t.Errorf("status of w1: %+v", status)
 		}
@@ -269,7 +269,7 @@ func TestSilentSpeaker(t *testing.T) {
 			w.named("w1").speaking.plan = p
 			w.mu.Unlock()
 			pass(time.Minute)
-			return w.named("w1").server.Status(t.Context()).Network
+			return w.named("w1").server().Status(t.Context()).Network
 		}
 		with := w.named("w1").speaking.plan
 		if n := speaks(with); n.Services.Announced != 1 || len(n.Peers) != 1 || n.Peers[0].State != "established" {
@@ -319,7 +319,7 @@ func TestServicesAreWithdrawn(t *testing.T) {
 		w.form()
 		w.expose("147.75.40.9")
 		pass(5 * time.Second)
-		if _, err := w.named("w1").server.Leaving(t.Context(), true, OrderLeave); err != nil {
+		if _, err := w.named("w1").server().Leaving(t.Context(), true, OrderLeave); err != nil {
 			t.Fatal(err)
 		}
 		w.awaitLeft("w1")
@@ -334,7 +334,7 @@ func TestServicesAreWithdrawn(t *testing.T) {
 		w.boot("w2")
 		w.formed(time.Minute, "w2")
 		w.expect("without the key", map[string]string{"w1": "no speaker", "w2": "no speaker"})
-		if st := w.named("w2").server.Status(t.Context()); st.Phase != member.Ready || st.Network.Services != nil {
+		if st := w.named("w2").server().Status(t.Context()); st.Phase != member.Ready || st.Network.Services != nil {
 			t.Errorf("status of w2: %+v", st)
 		}
 	})
@@ -371,7 +371,7 @@ func TestRemovedServerIsSilent(t *testing.T) {
 				}
 				pass(time.Minute)
 				w.expect("after", map[string]string{"w1": "no speaker", "w2": "147.75.40.9"})
-				if n := w.named("w1").server.Status(t.Context()).Network; len(n.Peers) > 0 || n.Services != nil && n.Services.Announced > 0 {
+				if n := w.named("w1").server().Status(t.Context()).Network; len(n.Peers) > 0 || n.Services != nil && n.Services.Announced > 0 {
 					t.Errorf("status: %+v, %+v", n.Peers, n.Services)
 				}
 			})

@@ -187,7 +187,7 @@ func (w *world) apply(name string, yes bool, expected *uint64, changes ...string
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return w.named(name).server.Apply(w.t.Context(), yes, s.Text, expected)
+	return w.named(name).server().Apply(w.t.Context(), yes, s.Text, expected)
 }
 
 // TestGrow: a cluster of one becomes one of three, and of five, by an apply and servers with
@@ -220,7 +220,7 @@ func TestGrow(t *testing.T) {
 		w.formed(time.Minute, "cp1", "cp2", "cp3", "cp4", "cp5")
 		want := map[string]string{"cp1": "control-plane 1", "cp2": "worker 1", "cp3": "control-plane 1", "cp4": "control-plane 1", "cp5": "worker 1"}
 		got := map[string]string{}
-		for _, s := range w.named("cp2").server.Servers(t.Context()) {
+		for _, s := range w.named("cp2").server().Servers(t.Context()) {
 			got[s.Name] = fmt.Sprintf("%s %d", s.Role, s.Spec.Revision)
 			if s.Spec.Lag != "" || s.Spec.Newest != 1 {
 				t.Errorf("%s: %+v", s.Name, s.Spec)
@@ -363,7 +363,7 @@ func TestLagIsExplained(t *testing.T) {
 		w.book.spec = &member.Spec{Revision: 4, ControlPlanes: 1, Text: "kind: Another"}
 		w.mu.Unlock()
 		pass(time.Minute)
-		for _, s := range w.named("cp1").server.Servers(t.Context()) {
+		for _, s := range w.named("cp1").server().Servers(t.Context()) {
 			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "this server cannot use revision 4 of the spec: ") {
 				t.Errorf("%+v", s.Spec)
 			}

@@ -386,14 +386,14 @@ func TestVoteThatCannotBeWrittenIsNotAnswered(t *testing.T) {
 		if d := w.named("cp2").agent().fence.read(); d.Phase != election.PhaseForming {
 			t.Errorf("3 votes decide, and cp1 could not write its own: %s", d.Phase)
 		}
-		if st := cp1.server.Status(t.Context()); st.Problem != "the fence cannot write its state, so it does not vote: the disk is full" {
+		if st := cp1.server().Status(t.Context()); st.Problem != "the fence cannot write its state, so it does not vote: the disk is full" {
 			t.Errorf("problem %q", st.Problem)
 		}
 		w.mu.Lock()
 		cp1.saveFails = false
 		w.mu.Unlock()
 		w.formed(5*time.Minute, "cp1", "cp2", "cp3")
-		if st := cp1.server.Status(t.Context()); st.Problem != "" {
+		if st := cp1.server().Status(t.Context()); st.Problem != "" {
 			t.Errorf("problem %q is still in view", st.Problem)
 		}
 	})

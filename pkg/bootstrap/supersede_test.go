@@ -56,7 +56,7 @@ func TestSupersede(t *testing.T) {
 			}
 			order := election.Supersede{Dead: old.state.Hardware.HW}
 			cp2 := w.named("cp2")
-			told, err := cp2.server.Supersede(t.Context(), false, order, "")
+			told, err := cp2.server().Supersede(t.Context(), false, order, "")
 			if err != nil || len(told) != 3 || !strings.HasPrefix(told[2], "DANGER: if cp1 is still running") {
 				t.Fatalf("%q, %v", told, err)
 			}
@@ -64,7 +64,7 @@ func TestSupersede(t *testing.T) {
 			if inits, _ := w.ledger(); len(inits) != 0 || cp2.agent().fence.read().Epoch != 0 {
 				t.Fatal("a dry run was carried out")
 			}
-			if told, err = cp2.server.Supersede(t.Context(), true, order, ""); err != nil || !strings.HasPrefix(told[len(told)-1], "The vote has started; ") {
+			if told, err = cp2.server().Supersede(t.Context(), true, order, ""); err != nil || !strings.HasPrefix(told[len(told)-1], "The vote has started; ") {
 				t.Fatalf("%q, %v", told, err)
 			}
 			var rest []string
@@ -133,10 +133,10 @@ func TestSupersededWithoutANode(t *testing.T) {
 		w.says("cp2", member.Deciding, "cp1 leads epoch 0, has not decided GO and does not answer; power it on, or wait: after 10m0s without it the others elect another leader, "+
 			"if there are enough of them: 3 of 3 votes needed, 2 here, missing: cp1 (here: cp2, cp3); ")
 		w.says("cp2", member.Deciding, "; if they never come: bootstrap quorum --majority lets 2 decide")
-		if _, err := cp2.server.Supersede(t.Context(), true, order, ""); err == nil {
+		if _, err := cp2.server().Supersede(t.Context(), true, order, ""); err == nil {
 			t.Error("the others do not know of GO, and it was superseded")
 		}
-		if _, err := cp2.server.LowerQuorum(t.Context(), true); err != nil {
+		if _, err := cp2.server().LowerQuorum(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
 		pass(20 * time.Minute)
@@ -144,7 +144,7 @@ func TestSupersededWithoutANode(t *testing.T) {
 			w.says(name, member.Enrolling, "a certificate of the agent CA from cp1: cp1 was elected to create the first control plane and does not answer; ")
 			w.says(name, member.Enrolling, ": bootstrap supersede --epoch 0 --confirm-dead "+order.Dead)
 		}
-		if _, err := cp2.server.Supersede(t.Context(), true, order, ""); err != nil {
+		if _, err := cp2.server().Supersede(t.Context(), true, order, ""); err != nil {
 			t.Fatal(err)
 		}
 		w.formed(10*time.Minute, "cp2", "cp3")
@@ -171,11 +171,11 @@ func TestSupersedeSealed(t *testing.T) {
 			"":     "epoch 0 is sealed: its cluster exists",
 			"none": "the nodes to be reset are w1,w2, --lose-cluster names none",
 		} {
-			if _, err := cp2.server.Supersede(t.Context(), true, order, lost); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), want) {
+			if _, err := cp2.server().Supersede(t.Context(), true, order, lost); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %v", lost, err)
 			}
 		}
-		if _, err := cp2.server.Supersede(t.Context(), true, order, "w1,w2"); err != nil {
+		if _, err := cp2.server().Supersede(t.Context(), true, order, "w1,w2"); err != nil {
 			t.Fatal(err)
 		}
 		w.formed(10*time.Minute, "cp2")
@@ -208,7 +208,7 @@ func TestBuriedTakesNoPart(t *testing.T) {
 		w.formed(10*time.Minute, "cp1", "cp2", "cp3")
 		for range 2 {
 			st := clone.agent().board.read()
-			if st.Phase != member.Stopped || st.Problem != why || !clone.down.Load() || !clone.directoryDown.Load() || clone.server != nil {
+			if st.Phase != member.Stopped || st.Problem != why || !clone.down.Load() || !clone.directoryDown.Load() || clone.server() != nil {
 				t.Errorf("the clone is in phase %s, stopped its units: %v, says %q", st.Phase, clone.down.Load(), st.Problem)
 			}
 			w.powerOff("w1")

@@ -66,10 +66,10 @@ func TestSurplusWaitsForApproval(t *testing.T) {
 			}
 			extra := w.named(waiting[0])
 			hw := extra.state.Hardware.HW
-			if st := extra.server.Status(t.Context()); st.Phase != member.Enrolling || !strings.Contains(st.Problem, "expects 4") {
+			if st := extra.server().Status(t.Context()); st.Phase != member.Enrolling || !strings.Contains(st.Problem, "expects 4") {
 				t.Errorf("the surplus says: phase %s, problem %q", st.Phase, st.Problem)
 			}
-			operator := w.named(w.inits[0]).server
+			operator := w.named(w.inits[0]).server()
 			want := fmt.Sprintf("admit it with bootstrap approve %s", hw)
 			if st := operator.Status(t.Context()); !strings.Contains(st.Problem, want) {
 				t.Errorf("the control plane says %q, expected %q", st.Problem, want)
@@ -118,7 +118,7 @@ func TestNoSurplus(t *testing.T) {
 		w.formed(5*time.Minute, "cp1", "w1", "w3")
 		from := agent.Caller{Inst: fmt.Sprintf("%032x", 990), HW: fmt.Sprintf("%032x", 991)}
 		request := agent.RoleRequest{Name: "later", Address: w.named("w3").address, Joining: true}
-		if reply, err := w.named("cp1").server.ClaimRole(t.Context(), from, request); err != nil || reply.Role != member.Worker {
+		if reply, err := w.named("cp1").server().ClaimRole(t.Context(), from, request); err != nil || reply.Role != member.Worker {
 			t.Errorf("with joining user-data: %q, %v", reply.Role, err)
 		}
 	})
@@ -142,7 +142,7 @@ func TestRemovalOfAnUnknownInstance(t *testing.T) {
 // A removal is weighed first, and refused while the member's etcd votes.
 func TestRemoveMember(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, all []string) {
-		operator := w.named(w.inits[0]).server
+		operator := w.named(w.inits[0]).server()
 		victim := "cp3"
 		if w.inits[0] == victim {
 			victim = "cp2"
@@ -177,7 +177,7 @@ func TestRemoveMember(t *testing.T) {
 		if _, err := remove(true, "w7"); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("nobody: %v", err)
 		}
-		if _, err := w.named("w1").server.Remove(t.Context(), true, "cp1"); !errors.Is(err, agent.ErrNotReady) {
+		if _, err := w.named("w1").server().Remove(t.Context(), true, "cp1"); !errors.Is(err, agent.ErrNotReady) {
 			t.Errorf("on a worker: %v", err)
 		}
 	})

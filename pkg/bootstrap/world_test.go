@@ -92,7 +92,7 @@ type testServer struct {
 
 	running    bool
 	currentRun atomic.Pointer[Agent]
-	server     *Server
+	connected  atomic.Pointer[Server]
 	stop       context.CancelFunc
 	done       chan error
 	healthy    bool
@@ -182,6 +182,10 @@ func (w *world) named(name string) *testServer {
 
 // agent is the run of this server's agent, nil before the first.
 func (s *testServer) agent() *Agent { return s.currentRun.Load() }
+
+// server is what peers last reached at this address. It is atomic because tests read it
+// while an agent starts.
+func (s *testServer) server() *Server { return s.connected.Load() }
 
 // gossip wakes whoever watches the roll call.
 func (w *world) gossip() {

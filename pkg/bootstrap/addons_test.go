@@ -49,7 +49,7 @@ func TestAddonsAreForControlPlanes(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		status := w.named("cp1").currentRun.Load().board.read()
+		status := w.named("cp1").agent().session.board.read()
 		if diff := cmp.Diff([]member.AddonStatus{{Name: "cni", State: member.AddonApplied}}, status.Addons); diff != "" || status.Problem != "" {
 			t.Errorf("status (-want +got)\n%s\nproblem %q", diff, status.Problem)
 		}

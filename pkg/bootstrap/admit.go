@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/netip"
 	"slices"
 	"time"
@@ -19,8 +18,9 @@ import (
 // planes, and the token.
 type joinServer struct {
 	*session
-	directory  *ownDirectory
-	kubernetes Kubernetes
+	etcd       Etcd
+	nodes      memberNodes
+	kubernetes joinAPI
 }
 
 // Authorities seals the CAs to the caller's key, if the directory calls it a
@@ -89,7 +89,7 @@ func (s *joinServer) AcquireJoin(ctx context.Context, from agent.Caller) (agent.
 // dropLearners makes room in etcd for the one whose turn it is: a server that died
 // for good while it joined would hold the learner's place for ever.
 func (s *joinServer) dropLearners(ctx context.Context, turn member.Member) error {
-	k := s.kubernetes
+	k := s.etcd
 	members, err := k.EtcdLearners(ctx)
 	if err == nil && len(staleLearners(members, turn.Name, turn.Address)) > 0 {
 		// The etcd here may not have heard yet that the learner got its vote. It has
@@ -141,14 +141,14 @@ func (s *joinServer) JoinMaterial(ctx context.Context, from agent.Caller) (agent
 	if err := s.kubernetes.Healthy(probe); err != nil {
 		return out, fmt.Errorf("the API server of %s: %w: %w", s.self.Node.Name, err, agent.ErrNotReady)
 	}
-	if err := isNode(ctx, s.kubernetes, from, row.Name, row.Address); err != nil {
+	if err := isNode(ctx, s.nodes, from, row.Name, row.Address); err != nil {
 		return out, err
 	}
 	if err := s.vouch(ctx, s.directory.db, from.Inst); err != nil {
 		return out, err
 	}
 	if row.Role == member.ControlPlane {
-		has, err := s.kubernetes.EtcdHas(ctx, row.Name, row.Address)
+		has, err := s.etcd.EtcdHas(ctx, row.Name, row.Address)
 		if err != nil {
 			return out, fmt.Errorf("whether etcd has a member at %s is not known here: %w: %w", row.Address, err, agent.ErrNotReady)
 		}
@@ -207,18 +207,18 @@ const joinsPause = 500 * time.Millisecond
 
 // approveJoins belongs to a control plane's duty: each of them answers the kubelets of
 // all servers that join, since the one that gave a token may be gone when it is used.
-func approveJoins(ctx context.Context, kubernetes Kubernetes, log *slog.Logger) {
+func (k *directoryKeeper) approveJoins(ctx context.Context) {
 	said := ""
 	for sleep(ctx, joinsPause) == nil {
-		if !hasNode(kubernetes) {
+		if !k.hasNode() {
 			continue
 		}
 		text := ""
-		if err := kubernetes.ApproveJoins(ctx); err != nil && ctx.Err() == nil {
+		if err := k.kubernetes.ApproveJoins(ctx); err != nil && ctx.Err() == nil {
 			text = err.Error()
 		}
 		if text != "" && !sameButTimes(text, said) { // an API server may be down for hours
-			log.Info("servers that join wait for the approval of another control plane", "error", text)
+			k.log.Info("servers that join wait for the approval of another control plane", "error", text)
 		}
 		said = text
 	}
@@ -227,7 +227,7 @@ func approveJoins(ctx context.Context, kubernetes Kubernetes, log *slog.Logger) 
 // isNode is nil when there is no node of a name, or it is where the caller is: there the
 // call comes from, or the directory has it. A server with several networks may call from
 // any of its addresses.
-func isNode(ctx context.Context, nodes Nodes, from agent.Caller, node string, row netip.Addr) error {
+func isNode(ctx context.Context, nodes memberNodes, from agent.Caller, node string, row netip.Addr) error {
 	at, err := nodes.NodeAt(ctx, node)
 	if err != nil {
 		return fmt.Errorf("whether there is a node %s already is not known here: %w: %w", node, err, agent.ErrNotReady)

@@ -77,7 +77,7 @@ func TestMemberWithABadName(t *testing.T) {
 func TestMemberWithTwoNetworksRejoins(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		a := w.named("w1").agent()
-		from := agent.Caller{Inst: a.self.Inst, HW: a.self.HW, Address: netip.MustParseAddr("192.0.2.66")}
+		from := agent.Caller{Inst: a.session.self.Inst, HW: a.session.self.HW, Address: netip.MustParseAddr("192.0.2.66")}
 		if m, err := w.named("cp1").server().JoinMaterial(t.Context(), from); err != nil || m.Token == "" {
 			t.Errorf("%+v, %v", m, err)
 		}
@@ -146,7 +146,8 @@ func TestRefusedApprovalIsSaidOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		var journal strings.Builder
-		approveJoins(ctx, refusing{}, slog.New(slog.NewTextHandler(&journal, nil)))
+		s := newSession(sessionDeps{Log: slog.New(slog.NewTextHandler(&journal, nil)), Now: time.Now, Disk: refusing{}})
+		(&directoryKeeper{session: s, kubernetes: refusing{}}).approveJoins(ctx)
 		if lines := strings.Count(journal.String(), "\n"); lines != 1 {
 			t.Errorf("%d lines in the journal, expected 1", lines)
 		}
@@ -167,7 +168,7 @@ func TestOldServersAndAnUpgradedCluster(t *testing.T) {
 		w.cluster.Spec.Kubernetes.Version = "v1.35.8"
 		w.boot("cp3")
 		pass(time.Minute)
-		st := w.named("cp3").agent().board.read()
+		st := w.named("cp3").agent().session.board.read()
 		const want = "this server has Kubernetes v1.35.8, the cluster runs v1.36.8, and a control plane must have the same minor version"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)

@@ -70,7 +70,7 @@ func (l *lookout) report(ctx context.Context, problem string) error {
 
 func (l *lookout) troubled(ctx context.Context, missing bool) bool {
 	failed, own := l.failed(ctx, Asked{}), l.board.read()
-	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.hands.System.FullDisk() != "" || missing ||
+	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.system.FullDisk() != "" || missing ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 

@@ -27,11 +27,20 @@ type Revision struct {
 	Upgrade *UpgradeOrder   `json:"upgrade,omitempty"` // of Kubernetes
 }
 
-// apply compares a spec (cluster.Shared of a cluster file) with the cluster's, and with
+// applier serves bootstrap apply.
+type applier struct {
+	*session
+	revisions Revisions
+	known     *specWatch
+	assigner  Assigner
+	outlook   upgradeOutlook
+}
+
+// Apply compares a spec (cluster.Shared of a cluster file) with the cluster's, and with
 // yes makes it the next revision. A change that a running cluster cannot take is in the
 // answer, and nothing is written then. Somebody else's apply since the expected
 // revision, when one is given, or since the comparison, wraps agent.ErrRefused.
-func (s *specServer) apply(ctx context.Context, yes bool, text string, expected *uint64, outlook upgradeOutlook) (Revision, error) {
+func (s *applier) Apply(ctx context.Context, yes bool, text string, expected *uint64) (Revision, error) {
 	db, err := s.directory.open()
 	if err != nil {
 		return Revision{}, err
@@ -72,12 +81,12 @@ func (s *specServer) apply(ctx context.Context, yes bool, text string, expected 
 	}
 	if r.Refused == "" {
 		var next []string
-		r.Refused, next = doorChange(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return outlook.servers(ctx) })
+		r.Refused, next = doorChange(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return s.outlook.servers(ctx) })
 		r.Next = append(r.Next, next...)
 	}
 	if r.Refused == "" {
 		var next []string
-		r.Upgrade, r.Refused, next = outlook.order(ctx, was, is, running, rows)
+		r.Upgrade, r.Refused, next = s.outlook.order(ctx, was, is, running, rows)
 		r.Next = append(r.Next, next...)
 	}
 	if r.Refused != "" {
@@ -90,7 +99,7 @@ func (s *specServer) apply(ctx context.Context, yes bool, text string, expected 
 	if r.Is == r.Was {
 		return r, nil
 	}
-	r.Next = append(r.Next, drainOutlook(ctx, outlook.nodes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)
+	r.Next = append(r.Next, drainOutlook(ctx, s.outlook.apis, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)
 	if err := s.revisions.Check(text); err != nil {
 		return r, fmt.Errorf("%w: this server could not run with it: %w", agent.ErrRefused, err)
 	}
@@ -121,7 +130,7 @@ func revise(revision uint64, was, is cluster.Cluster) Revision {
 	return r
 }
 
-func (s *specServer) write(ctx context.Context, db Directory, r Revision, is cluster.Cluster) error {
+func (s *applier) write(ctx context.Context, db Directory, r Revision, is cluster.Cluster) error {
 	next, err := specOf(r.Is, is)
 	if err != nil {
 		return err
@@ -141,7 +150,7 @@ func (s *specServer) write(ctx context.Context, db Directory, r Revision, is clu
 // it back from a control plane that keeps it; until then nothing is applied, unless the
 // operator expects the revision that is there. highest is the highest number that was
 // given: servers may keep what it stood for.
-func (s *specServer) currentSpec(ctx context.Context, db Directory, expected *uint64) (now member.Spec, highest uint64, err error) {
+func (s *applier) currentSpec(ctx context.Context, db Directory, expected *uint64) (now member.Spec, highest uint64, err error) {
 	if err := s.directory.stands(ctx); err != nil {
 		return now, 0, err
 	}

@@ -20,13 +20,19 @@ type Assigner interface {
 	Stranded(ctx context.Context, was, is cluster.Network) ([]string, error)
 }
 
+// addressAssigner gives Services their addresses.
+type addressAssigner struct {
+	*session
+	assigner Assigner
+}
+
 // assignAddresses runs on every control plane: which of them gives an address does not
 // matter.
-func (a *Agent) assignAddresses(ctx context.Context) error {
+func (a *addressAssigner) assignAddresses(ctx context.Context) error {
 	if a.cluster.Spec.Network.BGP.Services != cluster.ServicesBuiltin {
 		return nil
 	}
-	a.Assigner.Run(ctx, a.self, func(now member.AssigningStatus) {
+	a.assigner.Run(ctx, a.self, func(now member.AssigningStatus) {
 		a.board.change(func(s *member.Status) {
 			if now.Problem != "" {
 				now.Since = a.now()
@@ -42,7 +48,7 @@ func (a *Agent) assignAddresses(ctx context.Context) error {
 
 // strands says why a spec may not take pools away: routers would still lead their
 // addresses here, or nowhere, and Services would not answer.
-func (s *specServer) strands(ctx context.Context, was, is cluster.Network) (refused string, err error) {
+func (s *applier) strands(ctx context.Context, was, is cluster.Network) (refused string, err error) {
 	ours := was.BGP.Services == cluster.ServicesBuiltin || is.BGP.Services == cluster.ServicesBuiltin
 	ends := is.BGP.Services == cluster.ServicesNone // with which there can be no pools
 	if !ours || ends || reflect.DeepEqual(was.LoadBalancer.Pools, is.LoadBalancer.Pools) {

@@ -38,6 +38,9 @@ func newStatusBoard(log *slog.Logger, notify func(string), now func() time.Time)
 	return b
 }
 
+// newMarks signals that the timeline has grown.
+func (b *statusBoard) newMarks() <-chan struct{} { return b.marked }
+
 // read returns a copy.
 func (b *statusBoard) read() member.Status {
 	b.mu.Lock()
@@ -236,6 +239,13 @@ func (p permanentError) Unwrap() error { return p.error }
 // agent stops trying and keeps serving status.
 func Permanent(err error) error { return permanentError{err} }
 
+// permanentCause returns the error that Permanent wrapped, or nil.
+func permanentCause(err error) error {
+	var stop permanentError
+	errors.As(err, &stop)
+	return stop.error
+}
+
 // Pauses between attempts: the first is short because most waits at boot are
 // for a peer that is a moment behind, the last is long enough to keep a broken
 // server quiet and short enough for a person who watches.
@@ -253,8 +263,7 @@ func retry(ctx context.Context, try func(context.Context) error, failed func(err
 		if err == nil {
 			return nil
 		}
-		var never permanentError
-		if errors.As(err, &never) {
+		if permanentCause(err) != nil {
 			return err
 		}
 		if ctx.Err() != nil {

@@ -35,7 +35,7 @@ func (c fakeCalls) Fence(ctx context.Context, p agent.Peer, m []byte) ([][]byte,
 		return nil, agent.Caller{}, err
 	}
 	replies, err := server.Fence(ctx, from, m)
-	peer := &server.statusServer.self
+	peer := &server.statusHandler.(*statusServer).self
 	return replies, agent.Caller{Inst: peer.Inst, HW: peer.HW}, err
 }
 func (c fakeCalls) Enrol(ctx context.Context, p agent.Peer, r agent.EnrolRequest) (agent.Enrolment, error) {

@@ -54,7 +54,6 @@ type joinVersion struct {
 	*session
 	programs Programs
 	upgrades Upgrades
-	members  func(context.Context) ([]member.Status, error)
 }
 
 // fit installs the version that the cluster runs, if the spec pins it, and is an error when this

@@ -56,12 +56,9 @@ type certificateKeeper struct {
 	*session
 	certificates Certificates
 	cas          ClusterCAs
-	clocks       *clocks
 	names        ServerNames
 	revisions    Revisions
-	turn         *planeTurn
-	registration *registration
-	exchange     *agentExchange
+	agentOnTrial func() bool
 
 	decree    election.Decree
 	role      member.Role
@@ -151,8 +148,8 @@ func (k *certificateKeeper) look(ctx context.Context) (time.Duration, error) {
 		return certificatesSettled, nil
 	case len(todo.Steps) == 0:
 		return min(certificatesSettled, max(todo.At.Sub(now), certificatesAgain)), nil
-	case !todo.AtOnce && k.exchange.onTrial(): // a kubelet that starts anew could end the trial
-		err = waitsForTurn{errors.New("they are renewed once the upgrade of this server's agent is finished")}
+	case !todo.AtOnce && k.agentOnTrial(): // a kubelet that starts anew could end the trial
+		err = waitsForTurn{Reason: "they are renewed once the upgrade of this server's agent is finished"}
 	case k.role == member.ControlPlane && !todo.AtOnce && (todo.Alone.IsZero() || now.Before(todo.Alone)):
 		err = k.inTurn(ctx, todo)
 	default:
@@ -179,7 +176,7 @@ func (k *certificateKeeper) due() bool {
 
 // inTurn does it in this control plane's turn.
 func (k *certificateKeeper) inTurn(ctx context.Context, todo plan.Upkeep) error {
-	return k.turn.take(ctx, errand{kind: "certificates", text: "they are renewed", waits: todo.Waits, do: func(ctx context.Context) error {
+	return k.planeTurn.take(ctx, errand{kind: "certificates", text: "they are renewed", waits: todo.Waits, do: func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, certificatesWork)
 		defer cancel()
 		return k.carryOut(ctx, todo)
@@ -197,7 +194,7 @@ func (k *certificateKeeper) addNames(ctx context.Context) (added bool, err error
 		return false, err
 	}
 	text := "the certificate of the API server gets " + strings.Join(missing, ", ")
-	return true, k.turn.take(ctx, errand{kind: "certificates", text: text, waits: plan.WaitsForReady, do: func(ctx context.Context) error {
+	return true, k.planeTurn.take(ctx, errand{kind: "certificates", text: text, waits: plan.WaitsForReady, do: func(ctx context.Context) error {
 		err := k.names.AddNames(ctx, k.self.Node)
 		if err == nil {
 			k.log.Info("certificates", "done", "names", "added", missing)

@@ -197,7 +197,7 @@ func (w *world) formed(limit time.Duration, names ...string) {
 	for {
 		var waiting []string
 		for _, name := range names {
-			if s := w.named(name); s.agent() == nil || s.agent().board.read().Phase != member.Ready {
+			if s := w.named(name); s.agent() == nil || s.agent().session.board.read().Phase != member.Ready {
 				waiting = append(waiting, name)
 			}
 		}
@@ -207,7 +207,7 @@ func (w *world) formed(limit time.Duration, names ...string) {
 		}
 		if time.Now().After(deadline) {
 			for _, name := range names {
-				st := w.named(name).agent().board.read()
+				st := w.named(name).agent().session.board.read()
 				w.t.Logf("%s: %s waits for %q problem %q", name, st.Phase, st.Waiting, st.Problem)
 			}
 			w.t.Fatalf("after %s still waiting: %v", limit, waiting)

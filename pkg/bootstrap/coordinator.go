@@ -27,9 +27,8 @@ type ledgerStore interface {
 // linearly with the cluster. Every control plane has one, and the ledger's resource version keeps
 // them from granting more than they should.
 type coordinator struct {
-	run     *session
-	members func(context.Context) ([]member.Status, error)
-	store   ledgerStore // nil: there is no ledger
+	run   *session
+	store ledgerStore // nil: there is no ledger
 
 	size atomic.Int64 // of the last survey
 
@@ -42,8 +41,8 @@ type coordinator struct {
 	version  string
 }
 
-func newCoordinator(s *session, members func(context.Context) ([]member.Status, error), store ledgerStore) *coordinator {
-	return &coordinator{run: s, members: members, store: store, lock: make(chan struct{}, 1)}
+func newCoordinator(s *session, store ledgerStore) *coordinator {
+	return &coordinator{run: s, store: store, lock: make(chan struct{}, 1)}
 }
 
 func (c *coordinator) acquire(ctx context.Context) (release func(), err error) {
@@ -115,9 +114,6 @@ func (c *coordinator) decide(self turns.Server, r agent.TurnRequest) (v agent.Tu
 	return v
 }
 
-// alone says that this control plane was the only member at the last survey.
-func (c *coordinator) alone() bool { return c.size.Load() == 1 }
-
 // survey asks all members, and removes the turns that are over from the ledger. It reads the
 // ledger first, so that every entry is older than the answer that ends it.
 func (c *coordinator) survey(ctx context.Context) error {
@@ -128,13 +124,13 @@ func (c *coordinator) survey(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
 		return err
 	}
-	all, err := c.members(ctx)
+	all, err := c.run.members(ctx)
 	if err != nil {
 		return err
 	}
 	// After a pause, nothing is known about the time in between.
 	elapsed := began.Sub(c.surveyed)
-	if elapsed > 2*agentSeldom {
+	if elapsed > 2*longestPoll {
 		c.index = nil
 	}
 	servers := make([]turns.Server, len(all))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -64,26 +63,25 @@ func TestDefragInTurns(t *testing.T) {
 	})
 }
 
+// oneDatabase is an etcd member that answers with a fixed status.
 type oneDatabase struct {
 	EtcdData
-	*fakeDatabase
+	status member.EtcdStatus
 }
 
-func (o oneDatabase) Ask(context.Context, ...netip.Addr) []member.EtcdStatus {
-	return []member.EtcdStatus{o.status()}
+func (o *oneDatabase) Ask(context.Context, ...netip.Addr) []member.EtcdStatus {
+	return []member.EtcdStatus{o.status}
 }
 
 func TestDefragSpace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		db := &fakeDatabase{size: 2 << 30, inUse: 800 << 20}
-		d := &defrag{session: &session{}, etcd: oneDatabase{fakeDatabase: db}}
-		for range 2 { // a member that misses an answer needs no less
-			if path, bytes := d.space(t.Context()); path != layout.EtcdData || bytes != 900<<20 {
-				t.Errorf("got %d MiB in %s", bytes>>20, path)
-			}
-			db.until = time.Now().Add(time.Minute)
+	db := &oneDatabase{status: member.EtcdStatus{Size: 2 << 30, SizeInUse: 800 << 20}}
+	d := &defrag{session: &session{}, etcd: db}
+	for range 2 { // a member that misses an answer needs no less
+		if path, bytes := d.space(t.Context()); path != layout.EtcdData || bytes != 900<<20 {
+			t.Errorf("got %d MiB in %s", bytes>>20, path)
 		}
-	})
+		db.status = member.EtcdStatus{}
+	}
 }
 
 func TestDefragWanted(t *testing.T) {
@@ -134,7 +132,7 @@ func TestDefragWaitsOnlyForItsOwnSnapshot(t *testing.T) {
 		w.powerOff("w2")
 		w.on("cp1", func(u *upkept) { u.needsReboot = true })
 		saving := func(is bool) {
-			w.named("cp1").agent().board.change(func(s *member.Status) { s.Snapshots.Saving = is })
+			w.named("cp1").agent().session.board.change(func(s *member.Status) { s.Snapshots.Saving = is })
 		}
 		saving(true)
 		w.fragment(nil, "cp1")

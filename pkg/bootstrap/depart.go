@@ -16,9 +16,8 @@ import (
 // removals take members out of the cluster: those that leave, and those that are gone.
 type removals struct {
 	*session
-	directory  *ownDirectory
-	kubernetes Kubernetes
-	absences   *absences
+	etcd  Etcd
+	nodes memberNodes
 }
 
 // departure is what is left of a member in the cluster when it goes, gone or leaving.
@@ -37,7 +36,7 @@ func (rm *removals) departureOf(ctx context.Context, db Directory, who string) (
 	if d.gone, err = db.Remove(ctx, who, false); err != nil || d.gone.Role != member.ControlPlane {
 		return d, err
 	}
-	members, err := rm.kubernetes.EtcdMembers(ctx)
+	members, err := rm.etcd.EtcdMembers(ctx)
 	if err != nil {
 		return d, fmt.Errorf("the members of etcd are not known here: %w: %w", err, agent.ErrNotReady)
 	}
@@ -58,7 +57,7 @@ func (rm *removals) confirmGone(ctx context.Context, d departure) error {
 		return nil
 	}
 	m := d.gone.Member
-	has, err := rm.kubernetes.EtcdHas(ctx, m.Name, m.Address)
+	has, err := rm.etcd.EtcdHas(ctx, m.Name, m.Address)
 	if err != nil {
 		return fmt.Errorf("the members of etcd are not known here: %w: %w", err, agent.ErrNotReady)
 	}
@@ -73,7 +72,7 @@ func (rm *removals) removeEtcd(ctx context.Context, d departure) error {
 	if !d.votes {
 		return nil
 	}
-	k := rm.kubernetes
+	k := rm.etcd
 	err := k.RemoveEtcdMember(ctx, d.etcd.ID)
 	if err == nil {
 		var members []plan.EtcdMember
@@ -94,7 +93,7 @@ func (rm *removals) removeEtcd(ctx context.Context, d departure) error {
 // name is free only when nothing of it is left.
 func (rm *removals) removeNode(ctx context.Context, db Directory, d departure) error {
 	if d.gone.Role != member.NoRole { // else it went before, and the node may be its successor's
-		if err := rm.kubernetes.DeleteNode(ctx, d.gone.Member.Name); err != nil {
+		if err := rm.nodes.DeleteNode(ctx, d.gone.Member.Name); err != nil {
 			return err
 		}
 	}
@@ -145,20 +144,20 @@ func (rm *removals) Leave(ctx context.Context, from agent.Caller, r agent.LeaveR
 	rm.log.Info("a member leaves", "name", name, "inst", from.Inst, "step", r.Step)
 	switch r.Step {
 	case agent.LeaveWeigh:
-		pods, err := rm.protecting(rm.kubernetes).Pods(ctx, name)
+		pods, err := protecting(rm.nodes, rm.cluster.Spec.Upkeep.Drain).Pods(ctx, name)
 		if err != nil {
 			return reply, err
 		}
 		reply.Told = leaveTold(d, pods)
 		return reply, nil
 	case agent.LeaveDrain:
-		if err = rm.kubernetes.Cordon(ctx, name); err == nil {
-			reply.Pods, err = evict(ctx, rm.protecting(rm.kubernetes), name)
+		if err = rm.nodes.Cordon(ctx, name); err == nil {
+			reply.Pods, err = evict(ctx, protecting(rm.nodes, rm.cluster.Spec.Upkeep.Drain), name)
 		}
 		return reply, err
 	case agent.LeaveEvict:
-		if err = rm.kubernetes.Cordon(ctx, name); err == nil {
-			reply.Drain, err = evictListed(ctx, rm.protecting(rm.kubernetes), name, r.Drain)
+		if err = rm.nodes.Cordon(ctx, name); err == nil {
+			reply.Drain, err = evictListed(ctx, protecting(rm.nodes, rm.cluster.Spec.Upkeep.Drain), name, r.Drain)
 		}
 		return reply, err
 	case agent.LeaveEtcd:
@@ -186,7 +185,7 @@ func (rm *removals) Leave(ctx context.Context, from agent.Caller, r agent.LeaveR
 const unknownLeaveStep = "of a leave is unknown here"
 
 // evict serves the drain step, which only callers of earlier releases ask for.
-func evict(ctx context.Context, k Nodes, node string) ([]string, error) {
+func evict(ctx context.Context, k podEvictor, node string) ([]string, error) {
 	pods, err := k.Pods(ctx, node)
 	if err != nil {
 		return nil, err

@@ -47,6 +47,9 @@ func (o *ownDirectory) heard(generation uint64) {
 	}
 }
 
+// recheck makes the directory's keeper read the Lease now.
+func (o *ownDirectory) recheck() { wake(o.news) }
+
 // serves says that the directory answers here, in that generation or a later one.
 func (o *ownDirectory) serves(generation uint64) bool {
 	return o.running.Load() >= generation && o.answers.Load()
@@ -78,6 +81,14 @@ func (o *ownDirectory) complain(err error) {
 		text += " (here: " + (*why).Error() + ")"
 	}
 	o.lost.Store(&text)
+}
+
+// problem returns what complain last recorded.
+func (o *ownDirectory) problem() string {
+	if text := o.lost.Load(); text != nil {
+		return *text
+	}
+	return ""
 }
 
 // Members reads the directory.

@@ -22,10 +22,8 @@ import (
 // members their keys.
 type doorServer struct {
 	*session
-	directory *ownDirectory
-	absences  *absences
-	tpm       TPM
-	knocks    knocks
+	tpm    TPM
+	knocks knocks
 
 	reading sync.Mutex
 	last    atomic.Pointer[doorView]

@@ -90,7 +90,7 @@ func (w *world) awaitKnock(s *testServer, why string) {
 	w.t.Helper()
 	w.awaitProblem(s.name, why)
 	fingerprint := member.Fingerprint(s.key)
-	if st := s.agent().board.read(); !strings.Contains(st.Problem, "waits for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
+	if st := s.agent().session.board.read(); !strings.Contains(st.Problem, "waits for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
 		w.t.Errorf("%s (enrolled: %v) waits for %q, problem %q", s.name, s.Enrolled(), st.Waiting, st.Problem)
 	}
 	for _, k := range w.status(w.inits[0]).Door.Knocks {
@@ -280,7 +280,7 @@ func TestKnocksCostNothing(t *testing.T) {
 func TestWhatTheSecretStillOpens(t *testing.T) {
 	behindDoor(t, 1, 1, nil, func(t *testing.T, w *world, _ []string) {
 		cp1, w1 := w.named("cp1"), w.named("w1")
-		if st := cp1.server().StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().board.read().Decree {
+		if st := cp1.server().StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().session.board.read().Decree {
 			t.Errorf("status for anybody: %+v", st)
 		}
 		if _, err := cp1.server().Supersede(t.Context(), false, election.Supersede{}, ""); !errors.Is(err, agent.ErrRefused) {

@@ -32,7 +32,7 @@ const cordonSeenAfter = 2 * time.Minute
 // goroutine. Its state is in memory only, so a restarted agent starts a new attempt at once.
 type drainer struct {
 	*session
-	server *upkeepServer
+	server drainDeps
 
 	attempt drainAttempt
 	blocked member.DrainStatus // as published

@@ -58,7 +58,7 @@ func TestUpgradeDrainTimesOut(t *testing.T) {
 		}
 		w.order("v1.37.1")
 		w.until(20*time.Minute, "the drain to time out", func() error {
-			if s := w.named("w2").agent().board.read(); s.Drain.RetryAt.IsZero() {
+			if s := w.named("w2").agent().session.board.read(); s.Drain.RetryAt.IsZero() {
 				return fmt.Errorf("%+v", s.Upkeep)
 			}
 			return nil
@@ -126,7 +126,7 @@ func (w *world) drainerOfW1(policy cluster.Drain) (*drainer, *drainCalls) {
 	calls := &drainCalls{fakeCalls: running.fabric.Calls.(fakeCalls)}
 	s := &session{cluster: running.cluster, log: running.log, now: running.now, board: running.board, self: running.self, fabric: running.fabric, fence: running.fence}
 	s.cluster.Spec.Upkeep.Drain, s.fabric.Calls = policy, calls
-	return &drainer{session: s, server: &upkeepServer{session: s}}, calls
+	return newDrainer(s, newTurns(s, turnsDeps{}).server), calls
 }
 
 // stepFor steps a drain until it ends, or for a time.
@@ -232,7 +232,7 @@ func TestLeaveListsOnce(t *testing.T) {
 		order(true, OrderDrain, "o++ h")
 
 		d, calls := w.drainerOfW1(cluster.Drain{})
-		l := &leaving{session: d.session}
+		l := newMembership(d.session, membershipDeps{}).leaver
 		calls.earlier = true
 		w.setPods("w1", cachePod)
 		for _, want := range []string{"[shop/cache: terminating]", "[]"} {

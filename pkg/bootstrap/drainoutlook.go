@@ -31,17 +31,17 @@ func drainedBy(was, is cluster.Spec, upgrade bool, rows []member.Member) (nodes 
 }
 
 // drainOutlook names the pods that the drains of some nodes would destroy, or be blocked by.
-func drainOutlook(ctx context.Context, k Nodes, policy cluster.Drain, nodes []string) (sentences []string) {
+func drainOutlook(ctx context.Context, k podLister, policy cluster.Drain, nodes []string) (sentences []string) {
 	ctx, cancel := context.WithTimeout(ctx, drainOutlookTime)
 	defer cancel()
 	var lost, protected []string
 	for i, node := range nodes {
-		pods, err := protectedNodes{k, policy}.Pods(ctx, node)
+		pods, err := k.Pods(ctx, node)
 		if err != nil {
 			sentences = append(sentences, fmt.Sprintf("The pods on %s were not checked for data that a drain deletes: %s.", enumerate(nodes[i:]), err))
 			break
 		}
-		for _, p := range drain.Evictable(pods) {
+		for _, p := range drain.Evictable(drain.Protect(pods, policy)) {
 			if loss := drain.Loss(p); loss != "" {
 				lost = append(lost, fmt.Sprintf("%s on %s (%s)", p, node, loss))
 			} else if drain.Protected(p) {

@@ -60,21 +60,33 @@ func (c drainCaller) round(ctx context.Context, p *drain.Progress, pods []agent.
 	return nil
 }
 
+// podLister lists the pods of a node.
+type podLister interface {
+	Pods(ctx context.Context, node string) ([]plan.Pod, error)
+}
+
+// podEvictor lists and evicts the pods of a node.
+type podEvictor interface {
+	podLister
+	Evict(ctx context.Context, p plan.Pod) error
+}
+
 // protectedNodes lists pods with the protection of spec.upkeep.drain applied.
 type protectedNodes struct {
-	Nodes
+	podEvictor
 	policy cluster.Drain
 }
 
 func (n protectedNodes) Pods(ctx context.Context, node string) ([]plan.Pod, error) {
-	pods, err := n.Nodes.Pods(ctx, node)
+	pods, err := n.podEvictor.Pods(ctx, node)
 	return drain.Protect(pods, n.policy), err
 }
 
-func (s *session) protecting(k Nodes) Nodes { return protectedNodes{k, s.cluster.Spec.Upkeep.Drain} }
+// protecting applies the policy to the pods that k lists.
+func protecting(k podEvictor, policy cluster.Drain) podEvictor { return protectedNodes{k, policy} }
 
 // evictListed serves the evict step for a cordoned node.
-func evictListed(ctx context.Context, k Nodes, node string, r *agent.DrainRequest) (agent.DrainReply, error) {
+func evictListed(ctx context.Context, k podEvictor, node string, r *agent.DrainRequest) (agent.DrainReply, error) {
 	pods, err := k.Pods(ctx, node)
 	if err != nil {
 		return agent.DrainReply{}, err

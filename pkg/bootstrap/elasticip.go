@@ -35,6 +35,12 @@ type elasticIPs struct {
 	announcers sync.WaitGroup             // what holds them, and what announces on this server
 }
 
+// spawn runs something that holds or announces addresses.
+func (e *elasticIPs) spawn(run func()) { e.announcers.Go(run) }
+
+// wait returns when everything that holds or announces addresses has ended.
+func (e *elasticIPs) wait() { e.announcers.Wait() }
+
 // hold keeps the EIP rule: the address is on lo only while this server's own API server is
 // healthy. Healthy: address, then announce. Unhealthy: withdraw, a moment, delete, destroy
 // sockets bound to it.

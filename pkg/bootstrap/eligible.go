@@ -75,7 +75,7 @@ func (s *roleServer) giveWay(c member.Claim, rows []member.Member) error {
 }
 
 // eligibleProblems say why this server is not what it could have been.
-func (s *statusServer) eligibleProblems(status member.Status) []string {
+func (s *roleServer) eligibleProblems(status member.Status) []string {
 	servers := s.cluster.Spec.Servers
 	if s.self.Eligible {
 		if status.Role == member.Worker && status.Phase != member.Ready && !s.joining() {

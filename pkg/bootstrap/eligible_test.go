@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -44,6 +45,10 @@ func TestControlPlanesSpread(t *testing.T) {
 	}
 }
 
+func newRoles(now func() time.Time) *roleServer {
+	return &roleServer{session: newSession(sessionDeps{Log: slog.New(slog.DiscardHandler), Now: now})}
+}
+
 // listGossip is a roll call that stands still.
 type listGossip []Peer
 
@@ -54,13 +59,15 @@ func (l listGossip) SetFlags(Flags)           {}
 // A server gives way for some seconds only: one in sight may never ask.
 func TestGiveWayEnds(t *testing.T) {
 	now := time.Unix(0, 0)
-	a := quiet(Machine{Now: func() time.Time { return now }})
-	a.cluster.Spec.Servers.ControlPlanes = 3
+	roles := newRoles(func() time.Time { return now })
+	roles.cluster.Spec.Servers.ControlPlanes = 3
 	may := Flags{Eligible: true}
 	peers := listGossip{{Inst: "1", Switch: "a", Flags: may}, {Inst: "2", Switch: "a", Flags: may}, {Inst: "3", Switch: "b", Flags: may}, {Inst: "4", Switch: "c", Flags: may}}
-	a.fabric.Gossip = peers
+	roles.fabric.Gossip = peers
 	rows := []member.Member{{Inst: "1", Role: member.ControlPlane}}
-	asks := func(inst string) error { return a.server.giveWay(member.Claim{Inst: inst, Name: "cp" + inst}, rows) }
+	asks := func(inst string) error {
+		return roles.giveWay(member.Claim{Inst: inst, Name: "cp" + inst}, rows)
+	}
 	if err := asks("3"); err != nil {
 		t.Errorf("behind another switch: %v", err)
 	}
@@ -79,8 +86,8 @@ func TestGiveWayEnds(t *testing.T) {
 		t.Errorf("at last: %v", err)
 	}
 	for i, f := range []Flags{{}, {Eligible: true, Joining: true}} { // workers, and servers that join, have no claim
-		a.server.claims.since = nil
-		a.fabric.Gossip = append(slices.Clone(peers[:2]), Peer{Inst: "3", Switch: "b", Flags: f}, Peer{Inst: "4", Switch: "c", Flags: f})
+		roles.claims.since = nil
+		roles.fabric.Gossip = append(slices.Clone(peers[:2]), Peer{Inst: "3", Switch: "b", Flags: f}, Peer{Inst: "4", Switch: "c", Flags: f})
 		if err := asks("2"); err != nil {
 			t.Errorf("case %d: %v", i, err)
 		}
@@ -108,22 +115,22 @@ func TestLacking(t *testing.T) {
 
 // An eligible rule that selects nobody: each server says what it lacks.
 func TestNobodyEligible(t *testing.T) {
-	a := quiet(Machine{})
-	a.cluster.Spec.Servers.Eligible.Tag = "muster-rolle"
-	a.self.Device.Tags = []string{"muster-role=control-plane", "rack1"}
-	a.fabric.Gossip = listGossip{{Inst: "1"}, {Inst: "2"}}
+	roles := newRoles(time.Now)
+	roles.cluster.Spec.Servers.Eligible.Tag = "muster-rolle"
+	roles.self.Device.Tags = []string{"muster-role=control-plane", "rack1"}
+	roles.fabric.Gossip = listGossip{{Inst: "1"}, {Inst: "2"}}
 	forming := member.Status{Decree: member.Decree{State: "forming", Votes: 3, Quorum: 3}}
 	want := "this server may not become a control plane: spec.servers.eligible selects servers with the tag muster-rolle, or muster-rolle=control-plane, and its tags are muster-role=control-plane, rack1"
-	if got := a.server.eligibleProblems(forming); !slices.Equal(got, []string{want}) {
+	if got := roles.eligibleProblems(forming); !slices.Equal(got, []string{want}) {
 		t.Errorf("it says %q", got)
 	}
 	early := forming
 	early.Decree.Votes = 2
-	if got := a.server.eligibleProblems(early); got != nil {
+	if got := roles.eligibleProblems(early); got != nil {
 		t.Errorf("while others may come: %q", got)
 	}
-	a.fabric.Gossip = listGossip{{Inst: "1", Flags: Flags{Eligible: true}}, {Inst: "2"}}
-	if got := a.server.eligibleProblems(forming); got != nil {
+	roles.fabric.Gossip = listGossip{{Inst: "1", Flags: Flags{Eligible: true}}, {Inst: "2"}}
+	if got := roles.eligibleProblems(forming); got != nil {
 		t.Errorf("one is eligible: %q", got)
 	}
 }

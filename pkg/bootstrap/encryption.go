@@ -31,7 +31,6 @@ type Encryption interface {
 type encryptionServer struct {
 	*session
 	encryption Encryption
-	directory  *ownDirectory
 
 	setting sync.Mutex // one exchange of this server's keys at a time
 	turning sync.Mutex // and one look at those of all

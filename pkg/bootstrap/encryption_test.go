@@ -96,7 +96,7 @@ func TestControlPlanesGetTheKeysOfSecrets(t *testing.T) {
 			t.Errorf("after it was reinstalled the key is %s, before %s", now, first)
 		}
 		// Nobody but control planes gets it.
-		worker := w.named("w1").agent().self
+		worker := w.named("w1").agent().session.self
 		reply, err := w.named("cp1").server().Encryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.EncryptionRequest{PublicKey: []byte("w1")})
 		if !errors.Is(err, agent.ErrRefused) || len(reply.Sealed) > 0 {
 			t.Errorf("a worker got %+v, %v", reply, err)
@@ -124,7 +124,7 @@ func TestAgentThatDoesNotKnowKeysOfSecrets(t *testing.T) {
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.boot("cp3")
 		pass(5 * time.Minute)
-		st := w.named("cp3").agent().board.read()
+		st := w.named("cp3").agent().session.board.read()
 		const want = "this cluster encrypts Secrets, and the agent of cp3 is of an earlier release"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)
@@ -214,7 +214,7 @@ func TestRotationWaitsForOwnTurn(t *testing.T) {
 		w.book.vault.encrypts = true
 		w.form()
 		server := w.named("cp1").server()
-		directory := server.encryptionServer.directory
+		directory := w.named("cp1").agent().session.directory
 		turn, err := directory.takeTurn(t.Context(), "certificates")
 		if err != nil || !turn.Granted {
 			t.Fatalf("%+v, %v", turn, err)
@@ -267,8 +267,9 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 		w.fill()
 		server := w.named("cp1").server()
 		var former encryption.Keys
-		for begin := true; !server.rewrite.done; begin = false {
+		for begin, rewritten := true, false; !rewritten; begin = false {
 			r, err := server.RotateEncryption(t.Context(), true, begin)
+			rewritten = allRewritten(r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -294,4 +295,9 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 			t.Errorf("the key is still %s", now)
 		}
 	})
+}
+
+// allRewritten reports whether a step of a rotation has re-encrypted the last Secret.
+func allRewritten(r Rotation) bool {
+	return r.Step == encryption.Rewrite && strings.HasSuffix(r.State, " 0 are left.")
 }

@@ -18,9 +18,7 @@ import (
 type etcdRepair struct {
 	*session
 	etcd    EtcdData
-	kubeadm Kubeadm
 	hands   Restorer
-	turn    *planeTurn
 	held    func() bool // by a restore
 	suspect atomic.Bool
 }
@@ -35,7 +33,7 @@ const (
 func (r *etcdRepair) watch(ctx context.Context, d election.Decree) error {
 	looked, compared := time.Now(), time.Time{}
 	for sleep(ctx, 2*time.Second) == nil {
-		if !hasNode(r.kubeadm) || r.held() {
+		if !r.hasNode() || r.held() {
 			r.tell(nil)
 			continue
 		}
@@ -53,7 +51,7 @@ func (r *etcdRepair) watch(ctx context.Context, d election.Decree) error {
 		}
 		err := r.etcd.Hold()
 		if err == nil {
-			err = r.turn.take(ctx, errand{kind: "etcd", text: "it does so", do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
+			err = r.planeTurn.take(ctx, errand{kind: "etcd", text: "it does so", do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
 		}
 		r.tell(err)
 	}
@@ -73,7 +71,7 @@ func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
 func (r *etcdRepair) differsNow(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askEach)
 	defer cancel()
-	differs := r.connected.Load() && hasNode(r.kubeadm) && r.differs(ctx, false) != ""
+	differs := r.connected.Load() && r.hasNode() && r.differs(ctx, false) != ""
 	if differs {
 		r.suspect.Store(true)
 	}

@@ -40,7 +40,6 @@ type Exchange struct {
 // Pauses between two looks.
 const (
 	agentLook    = 5 * time.Second
-	agentSeldom  = 5 * time.Minute
 	agentSettled = 30 * time.Second // there is nothing to exchange
 	agentTrial   = time.Second
 	agentGoOn    = 10 * time.Second // an exchange under way starts by itself within
@@ -119,7 +118,7 @@ func (x *agentExchange) look(ctx context.Context) (time.Duration, error) {
 	case !x.claimed.IsZero() && !v.Yield:
 		own.State, own.Detail = member.AgentNext, v.Why
 		x.tell(own)
-		return upkeepBusy, nil
+		return claimedPoll, nil
 	case v.Halted:
 		own.State, own.Detail = member.AgentHeld, v.Why
 	default:

@@ -19,13 +19,10 @@ import (
 // and carries out its effects in order. A vote is on disk before it is answered
 // because Persist comes before Send in the list and nothing is reordered.
 type fence struct {
-	log     *slog.Logger
-	board   *statusBoard
-	core    election.Core
-	save    func(election.State) error
-	send    func(ctx context.Context, to string, m election.Message) ([]election.Received, error)
-	note    func(string)
-	changed func(d election.Decree)
+	log   *slog.Logger
+	board *statusBoard
+	core  election.Core
+	fenceEffects
 
 	events chan fenceEvent
 	timers map[election.TimerKind]*time.Timer
@@ -35,6 +32,14 @@ type fence struct {
 	explain string
 	wrong   []string      // what an operator must see: surplus servers, other configurations
 	waits   chan struct{} // closed and replaced when the decree changes
+}
+
+// fenceEffects carry out what the core decides.
+type fenceEffects struct {
+	save    func(election.State) error
+	send    func(ctx context.Context, to string, m election.Message) ([]election.Received, error)
+	note    func(string)
+	changed func(d election.Decree)
 }
 
 // fenceEvent is an event and, for a message, where its answer goes.
@@ -57,9 +62,9 @@ type order struct {
 // sendTimeout bounds one delivery: a lost message is normal, the core asks again.
 const sendTimeout = 3 * time.Second
 
-func newFence(board *statusBoard, core election.Core) *fence {
+func newFence(board *statusBoard, core election.Core, effects fenceEffects) *fence {
 	return &fence{
-		log: board.log, board: board, core: core,
+		log: board.log, board: board, core: core, fenceEffects: effects,
 		events: make(chan fenceEvent, 64),
 		timers: map[election.TimerKind]*time.Timer{},
 		waits:  make(chan struct{}),

@@ -12,10 +12,8 @@ import (
 // fitnessWatch looks whether this server could lead now.
 type fitnessWatch struct {
 	*session
-	host   *hostPreparation
-	clocks *clocks
-	again  chan struct{} // holds one when others vote or lead: time to look at the clocks again
-	asked  time.Time     // when all but the clock was ready
+	again chan struct{} // holds one when others vote or lead: time to look at the clocks again
+	asked time.Time     // when all but the clock was ready
 }
 
 // lookAgain has the clocks looked at without delay.
@@ -38,8 +36,8 @@ func (f *fitnessWatch) watch(ctx context.Context) error {
 			f.fence.tell(ctx, fit)
 			last = fit
 		}
-		prepared := f.host.done
-		if f.host.isDone() {
+		prepared := f.preparation.done
+		if f.preparation.isDone() {
 			prepared = nil
 		}
 		pause := time.NewTimer(time.Second)
@@ -60,9 +58,9 @@ func (f *fitnessWatch) look(ctx context.Context) election.Fitness {
 	if err := plan.RangesApart(f.cluster.Spec.Kubernetes, f.self.Device); err != nil {
 		fit.Reasons = append(fit.Reasons, err.Error())
 	}
-	if !f.host.isDone() {
+	if !f.preparation.isDone() {
 		reason := "its preparation is not finished"
-		if why := f.host.hindrance.Load(); why != nil {
+		if why := f.preparation.hindrance.Load(); why != nil {
 			reason += ": " + (*why).Error()
 		}
 		fit.Reasons = append(fit.Reasons, reason)

@@ -26,11 +26,8 @@ const (
 // directoryKeeper runs the directory of a control plane, in the generation that stands.
 type directoryKeeper struct {
 	*session
-	directory    *ownDirectory
-	registration *registration
-	spec         *specWatch
-	authority    Authority
-	kubernetes   Kubernetes
+	spec       *specWatch
+	kubernetes joinAPI
 }
 
 // keep runs it until ctx ends: the Lease says which generation stands, and gives the right
@@ -38,7 +35,7 @@ type directoryKeeper struct {
 func (k *directoryKeeper) keep(ctx context.Context, d election.Decree) error {
 	ctx, stop := context.WithCancel(ctx)
 	var joins sync.WaitGroup
-	joins.Go(func() { approveJoins(ctx, k.kubernetes, k.log) })
+	joins.Go(func() { k.approveJoins(ctx) })
 	defer joins.Wait()
 	defer stop()
 	err := retry(ctx, func(context.Context) error {
@@ -96,7 +93,7 @@ func (k *directoryKeeper) serve(ctx context.Context, d election.Decree, run Dire
 		k.directory.answers.Store(true)
 		k.log.Info("directory answers", "generation", run.Generation)
 		said = ""
-		if d.Mine || hasNode(k.kubernetes) {
+		if d.Mine || k.hasNode() {
 			k.setFlags(func(f *Flags) { f.ControlPlane = true })
 		}
 		for err == nil {
@@ -140,7 +137,7 @@ func (k *directoryKeeper) watchLease(ctx context.Context, d election.Decree, run
 			run.Generation, run.Make = g, false
 			return run, nil
 		}
-		if !hasNode(k.kubernetes) || k.fence.read().Phase != election.PhaseSealed {
+		if !k.hasNode() || k.fence.read().Phase != election.PhaseSealed {
 			pause = k.askGeneration(ctx, d)
 			continue
 		}
@@ -192,12 +189,12 @@ func (k *directoryKeeper) carryOut(ctx context.Context, run DirectoryRun, decisi
 		}
 	case plan.LeaseWrite:
 		k.directory.complain(nil)
-		written, err := k.authority.WriteLease(ctx, decision.Lease)
+		written, err := k.directory.authority.WriteLease(ctx, decision.Lease)
 		if err == nil && written {
 			err = k.mirror(ctx)
 		}
 		if _, spec := k.spec.read(); err == nil && written && spec.Text != "" {
-			err = mirrorSpec(ctx, k.authority, spec)
+			err = mirrorSpec(ctx, k.directory.authority, spec)
 		}
 		if err != nil {
 			k.log.Warn("keeping the records of members in Kubernetes", "error", err)
@@ -222,14 +219,14 @@ func (k *directoryKeeper) carryOut(ctx context.Context, run DirectoryRun, decisi
 // another was faster, which the next look shows. A server that was removed, and
 // whose Kubernetes nobody stopped, takes none: nobody would join it.
 func (k *directoryKeeper) take(ctx context.Context, l plan.Lease) (bool, error) {
-	kept, err := k.authority.Mirrored(ctx)
+	kept, err := k.directory.authority.Mirrored(ctx)
 	if err != nil {
 		return false, err
 	}
 	if slices.ContainsFunc(kept, func(r member.Record) bool { return r.Inst == k.self.Inst && r.Removed }) {
 		return false, errors.New("this server was removed from the cluster, so it does not rebuild the directory: run kubeadm reset here and power it off, or reinstall it")
 	}
-	return k.authority.WriteLease(ctx, l)
+	return k.directory.authority.WriteLease(ctx, l)
 }
 
 // see is what this control plane knows now.
@@ -237,7 +234,7 @@ func (k *directoryKeeper) see(ctx context.Context, run DirectoryRun) (plan.Lease
 	s := plan.LeaseView{Inst: k.self.Inst, Own: run.Directory, Answers: k.directory.answers.Load()}
 	err := k.kubernetes.Healthy(ctx)
 	if err == nil {
-		s.Lease, s.Found, err = k.authority.Lease(ctx)
+		s.Lease, s.Found, err = k.directory.authority.Lease(ctx)
 	}
 	if err != nil {
 		return s, fmt.Errorf("this server's directory does not answer, and its API server does not say which generation is the current one: %w", err)
@@ -282,7 +279,7 @@ func (k *directoryKeeper) mirror(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	kept, err := k.authority.Mirrored(ctx)
+	kept, err := k.directory.authority.Mirrored(ctx)
 	if err != nil {
 		return err
 	}
@@ -305,12 +302,12 @@ func (k *directoryKeeper) mirror(ctx context.Context) error {
 		return nil
 	}
 	k.log.Info("keeping the records of members in Kubernetes", "written", len(changed), "removed", len(gone))
-	return k.authority.Mirror(ctx, changed, gone...)
+	return k.directory.authority.Mirror(ctx, changed, gone...)
 }
 
 // recordSelf writes this control plane's own record, if Kubernetes has none.
 func (k *directoryKeeper) recordSelf(ctx context.Context) error {
-	kept, err := k.authority.Mirrored(ctx)
+	kept, err := k.directory.authority.Mirrored(ctx)
 	if err != nil {
 		return err
 	}
@@ -321,7 +318,7 @@ func (k *directoryKeeper) recordSelf(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.authority.Mirror(ctx, []member.Record{{
+	return k.directory.authority.Mirror(ctx, []member.Record{{
 		Inst: k.self.Inst, HW: k.self.HW, Name: k.self.Node.Name, Address: k.self.Node.Private, Role: member.ControlPlane, Key: key,
 	}})
 }

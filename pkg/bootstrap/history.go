@@ -25,9 +25,14 @@ func (l *lookout) marks() []member.Mark {
 	if kept := l.earlier.Load(); kept != nil {
 		earlier = *kept
 	}
-	l.board.mu.Lock()
-	defer l.board.mu.Unlock()
-	return fewer(slices.Concat(earlier, l.board.marks))
+	return l.board.history(earlier)
+}
+
+// history appends this run's marks to those of earlier runs.
+func (b *statusBoard) history(earlier []member.Mark) []member.Mark {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return fewer(slices.Concat(earlier, b.marks))
 }
 
 // keepMarks writes them beside the flow, so that no step waits for the disk.
@@ -37,7 +42,7 @@ func (l *lookout) keepMarks(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			last = true
-		case <-l.board.marked:
+		case <-l.board.newMarks():
 			last = sleep(ctx, time.Second) != nil // more come at once
 		}
 		if err := l.doctor.KeepMarks(l.marks()); err != nil {

@@ -23,13 +23,11 @@ const kubeadmJoinTimeout = 2*time.Hour + time.Minute
 // GO, by kubeadm join on all others.
 type nodeBuilder struct {
 	*session
-	journal      Journal
-	kubernetes   Kubernetes
-	host         *hostPreparation
-	clocks       *clocks
-	directory    *ownDirectory
-	registration *registration
-	version      *joinVersion
+	etcd           etcdVoter
+	cas            ClusterCAs
+	journal        Journal
+	kubernetes     kubeadmRunner
+	installVersion versionInstaller
 }
 
 // lead builds the first control plane, on the holder of GO, whose GO stands.
@@ -78,7 +76,7 @@ func (n *nodeBuilder) rememberSealed(ctx context.Context) error {
 // initialise runs kubeadm init. Whether GO stands is looked at before each
 // attempt: a copy of this disk may have come into sight since the last one.
 func (n *nodeBuilder) initialise(ctx context.Context) error {
-	if err := n.host.await(ctx); err != nil {
+	if err := n.preparation.await(ctx); err != nil {
 		return err
 	}
 	return n.kubeadm(ctx, kubeadmInit, func(ctx context.Context) error {
@@ -136,7 +134,7 @@ func toEnd(what string) string {
 // metadata and no Elastic IP.
 func (n *nodeBuilder) resume(ctx context.Context) error {
 	n.board.enter(member.Preparing)
-	if err := n.host.await(ctx); err != nil {
+	if err := n.preparation.await(ctx); err != nil {
 		return err
 	}
 	return n.board.until(ctx, "containerd and kubelet", n.kubernetes.Resume)
@@ -159,7 +157,7 @@ func (n *nodeBuilder) joinControlPlane(ctx context.Context, work *errgroup.Group
 	if err := n.board.until(ctx, "the cluster's CAs from a control plane", func(ctx context.Context) error { return n.adoptAuthorities(ctx, d) }); err != nil {
 		return err
 	}
-	turn := &joinTurn{session: n.session, registration: n.registration, etcd: n.kubernetes}
+	turn := &joinTurn{session: n.session, etcd: n.etcd}
 	err = n.board.until(ctx, "the turn to join: control planes join one at a time", func(ctx context.Context) error { return turn.acquire(ctx, d) })
 	if err != nil {
 		return err
@@ -205,7 +203,7 @@ func (n *nodeBuilder) awaitSealed(ctx context.Context) (election.Decree, error) 
 	if err != nil {
 		return d, err
 	}
-	if err := n.host.await(ctx); err != nil {
+	if err := n.preparation.await(ctx); err != nil {
 		return d, err
 	}
 	return d, n.board.until(ctx, "this server's clock to be right", func(ctx context.Context) error { return n.clocks.fitToJoin(ctx, d) })
@@ -240,7 +238,7 @@ func (n *nodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) e
 		if err := json.Unmarshal(plain, &b); err != nil || b.Version != bundleVersion {
 			return fmt.Errorf("the CAs that %s sent have version %d, this agent reads %d: run the same bootstrap on all servers", p.Address, b.Version, bundleVersion)
 		}
-		if err := n.kubernetes.AdoptAuthorities(b.Authorities, d.Leader.CAHash); err != nil {
+		if err := n.cas.AdoptAuthorities(b.Authorities, d.Leader.CAHash); err != nil {
 			return err
 		}
 		return n.fabric.Trust.AdoptAgentCA(b.AgentCA, d.Leader.AgentCAHash)
@@ -249,7 +247,7 @@ func (n *nodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) e
 		return err
 	}
 	// Before the turn to join: a server that cannot use it would keep it from others.
-	return n.version.fit(ctx, version, true)
+	return n.installVersion(ctx, version, true)
 }
 
 // join gets a token and runs kubeadm join. A control plane dials a healthy
@@ -275,7 +273,7 @@ func (n *nodeBuilder) join(ctx context.Context, d election.Decree, controlPlane 
 	if err != nil {
 		return err
 	}
-	if err := n.version.fit(ctx, material.Kubernetes, controlPlane); err != nil {
+	if err := n.installVersion(ctx, material.Kubernetes, controlPlane); err != nil {
 		return err
 	}
 	how := plan.Join{ControlPlane: controlPlane, Server: plan.ServerURL(from.Address), Token: material.Token, CA: material.CA, EtcdGone: material.EtcdGone && !underway, Encryption: keys}

@@ -22,11 +22,9 @@ const keysSoon, keysEvery = 2 * time.Second, time.Minute
 // a change of them from step to step.
 type keyKeeper struct {
 	*session
-	door         *doorServer
-	registration *registration
-	members      func(context.Context) ([]member.Status, error)
-	begun        chan struct{}
-	revoked      string // digest of the list that was last stored
+	door    *doorServer
+	begun   chan struct{}
+	revoked string // digest of the list that was last stored
 
 	stepping sync.Mutex
 	looked   bool // at the keys of all members, since the agent started
@@ -141,7 +139,7 @@ func (k *keyKeeper) advance(ctx context.Context) (due bool, err error) {
 	}
 	if i := slices.IndexFunc(v.Records, func(m member.Record) bool { return m.Inst == k.self.Inst }); v.closed && i >= 0 && v.Records[i].TPM == "" {
 		if own := k.registration.knocker.endorsement(ctx, true); own != nil {
-			err = k.door.directory.db.RecordTPM(ctx, k.self.Inst, own.Hash())
+			err = k.directory.db.RecordTPM(ctx, k.self.Inst, own.Hash())
 		}
 	}
 	keys := v.keys(k.fabric.Keys.State())
@@ -167,12 +165,12 @@ func (k *keyKeeper) advance(ctx context.Context) (due bool, err error) {
 
 // look asks the members where that matters.
 func (k *keyKeeper) look(ctx context.Context, keys *door.Keys, v *doorView) error {
-	rows, err := k.door.directory.Members(ctx)
+	rows, err := k.directory.Members(ctx)
 	ready := slices.DeleteFunc(rows, func(m member.Member) bool { return m.Role != member.ControlPlane || m.Phase != member.Ready })
 	keys.Forming = len(ready) < min(2, v.Spec.Servers.ControlPlanes) && (v.Founded.IsZero() || k.now().Sub(v.Founded) < door.FoundingTime)
 	restores, _ := k.fabric.Restore.State() // else status says so
 	keys.Restored = restores.Life.Number > 0
-	keys.InSight = func(inst string) bool { _, visible := k.door.absences.of(inst, k.now()); return visible }
+	keys.InSight = func(inst string) bool { _, visible := k.absences.of(inst, k.now()); return visible }
 	if err != nil || k.looked && keys.Own.Step == member.KeysSettled {
 		return err
 	}
@@ -192,7 +190,7 @@ func (k *keyKeeper) RotateAgentCA(ctx context.Context, yes bool) ([]string, erro
 	}
 	k.stepping.Lock()
 	defer k.stepping.Unlock()
-	directory := k.door.directory
+	directory := k.directory
 	v, err := k.door.view(ctx, 0)
 	if err != nil {
 		return nil, err

@@ -106,14 +106,7 @@ func programsFor(was, is cluster.Cluster, running string, own []cluster.Pin) []c
 type upgradeOutlook struct {
 	*session
 	servers func(context.Context) []member.Status // as status has them
-	apis    ClusterUpkeep
-	nodes   Nodes
-}
-
-// Apply compares a spec with the cluster's, and with yes makes it the next revision.
-func (s *Server) Apply(ctx context.Context, yes bool, text string, expected *uint64) (Revision, error) {
-	outlook := upgradeOutlook{session: s.specServer.session, servers: s.Servers, apis: s.upkeepServer.kubernetes, nodes: s.upkeepServer.kubernetes}
-	return s.apply(ctx, yes, text, expected, outlook)
+	apis    applyAPI
 }
 
 // order looks at what a spec orders. refused says why that cannot be; next are sentences

@@ -41,19 +41,21 @@ const (
 // leaving takes this server out of its cluster, by an operator's order.
 type leaving struct {
 	*session
-	journal      Journal
-	kubeadm      Kubeadm
-	directory    *ownDirectory
-	registration *registration
-	ips          *elasticIPs
-	ordered      chan struct{} // closed when an operator ordered it
-	order        func()        // closes it
-	endDuty      func()
+	journal  Journal
+	kubeadm  nodeResetter
+	removals *removals
+	ips      addressWithdrawer
+	ordered  chan struct{} // closed when an operator ordered it
+	order    func()        // closes it
+	endDuty  func()
 
 	drainMu   sync.Mutex
 	progress  drain.Progress // of the drain that an operator's command is running
 	lastRound time.Time
 }
+
+// orderedToLeave is closed when an operator has ordered this server to leave.
+func (l *leaving) orderedToLeave() <-chan struct{} { return l.ordered }
 
 // duty is the context of what runs for a member. It ends when this server has left.
 func (l *leaving) duty(ctx context.Context) context.Context {
@@ -84,7 +86,7 @@ func (l *leaving) Leaving(ctx context.Context, yes bool, order LeaveOrder) ([]st
 		return []string{"This server is already leaving, and continues automatically; bootstrap status shows the progress."}, nil
 	case l.board.read().Phase == member.Stopped:
 		return nil, fmt.Errorf("%w: this server stopped for good, and nothing would go on here; bootstrap status says why; on another control plane, with this one off: bootstrap replace", agent.ErrRefused)
-	case !hasNode(l.kubeadm):
+	case !l.hasNode():
 		return nil, fmt.Errorf("%w: this server is no node of the cluster yet, so there is nothing to leave; to take it away run bootstrap reset --yes", agent.ErrRefused)
 	}
 	weighed, err := l.askOthers(ctx, agent.LeaveWeigh)
@@ -180,7 +182,7 @@ func (l *leaving) request(ctx context.Context, r agent.LeaveRequest) (agent.Leav
 // first, so a server that was interrupted goes through all of them again.
 func (l *leaving) leave(ctx context.Context, d election.Decree, role member.Role) error {
 	l.board.enter(member.Leaving)
-	l.ips.announcers.Wait() // one that was at it could bring back what is taken away below
+	l.ips.wait() // one that was at it could bring back what is taken away below
 	if role == member.ControlPlane {
 		l.setFlags(func(f *Flags) { f.ControlPlane = false })
 		if err := l.board.until(ctx, "the Elastic IPs to be withdrawn", l.ips.yield); err != nil {

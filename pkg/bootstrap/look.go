@@ -46,10 +46,10 @@ type Patient struct {
 // lookout answers people: what is wrong, and what happened when.
 type lookout struct {
 	*session
-	status    *statusServer
-	doctor    Doctor
-	upkeep    *upkeepServer
-	announcer *announcer
+	status  *statusServer
+	doctor  Doctor
+	upkeep  *upkeepServer
+	speaker speakerControl
 
 	earlier atomic.Pointer[[]member.Mark] // of former runs of the agent
 	causes  atomic.Pointer[[]diagnosis.Cause]
@@ -61,7 +61,7 @@ func (l *lookout) failed(ctx context.Context, how Asked) []member.Check {
 	}
 	own := l.board.read()
 	p := Patient{Self: l.self, Speaks: len(own.Network.Peers) > 0}
-	if hasNode(l.status.kubernetes) && own.Phase != member.Leaving && own.Phase != member.Left {
+	if l.hasNode() && own.Phase != member.Leaving && own.Phase != member.Left {
 		p.Role = own.Role
 	}
 	return l.doctor.Failed(ctx, p, how)
@@ -74,7 +74,7 @@ func (l *lookout) checked(ctx context.Context, person bool) member.Status {
 	if len(l.board.read().Network.Peers) > 0 {
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
-		l.announcer.look(brief)
+		l.speaker.look(brief)
 	}
 	own := l.status.Status(ctx)
 	if found := <-failed; own.Health != nil {

@@ -59,11 +59,8 @@ func sameSpec(a, b member.Spec) bool {
 // servers. It remembers what a thousand of them ask for every few seconds.
 type specServer struct {
 	*session
-	revisions Revisions
-	known     *specWatch
-	directory *ownDirectory
-	program   Program // nil is never exchanged
-	assigner  Assigner
+	known   *specWatch
+	program Program // nil is never exchanged
 
 	mu     sync.Mutex
 	whole  member.Spec // as control planes get it

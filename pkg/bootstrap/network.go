@@ -16,7 +16,6 @@ type hostNetwork struct {
 	firewall Firewall
 	speaker  Speaker
 	journal  Journal
-	kubeadm  Kubeadm
 }
 
 // layRoutes lays the routes to the routers. Elastic IPs found on lo stay until the API
@@ -49,7 +48,7 @@ func (n *hostNetwork) guardPorts(ctx context.Context) error {
 // may stay: the joiner would dial itself (docs/architecture.md). On a worker, or
 // when the cluster file names it no more, nobody would look at one again.
 func (n *hostNetwork) leftoverIPs() []netip.Prefix {
-	if !hasNode(n.kubeadm) || !n.journal.Done(StepControlPlane) {
+	if !n.hasNode() || !n.journal.Done(StepControlPlane) {
 		return nil
 	}
 	found, err := n.network.Addresses()

@@ -11,20 +11,14 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// hasNode says whether kubeadm has made a node on this disk.
-func hasNode(k Kubeadm) bool { return k.Joined() || k.Initialised() }
-
 // nodeWatch watches that this server's node is Ready, and has it made again when somebody
 // deleted it.
 type nodeWatch struct {
 	*session
-	nodes        Nodes
-	etcd         Etcd
-	directory    *ownDirectory
-	leaving      *leaving
-	removals     *removals
-	certificates *certificateKeeper
-	announcer    *announcer
+	nodes   statusAPI
+	removed func(context.Context, election.Decree) (bool, error)
+	expired func(refused error) string
+	speaker speakerControl
 }
 
 // stay returns at the end of ctx. That the node is Ready is all that is left to wait for.
@@ -76,11 +70,11 @@ func (n *nodeWatch) stay(ctx context.Context) error {
 // notReady says what a node waits for that is not Ready, and what a person may do. problem
 // is what came of asking Kubernetes for it.
 func (n *nodeWatch) notReady(ctx context.Context, problem error) string {
-	if ended := n.certificates.ended(problem); ended != "" {
+	if ended := n.expired(problem); ended != "" {
 		return "Kubernetes to call this node Ready: " + ended
 	}
 	if problem != nil && n.board.read().Role == member.ControlPlane {
-		if members, err := n.etcd.EtcdMembers(ctx); err == nil {
+		if members, err := n.nodes.EtcdMembers(ctx); err == nil {
 			if lost := etcdLost(members); lost != "" {
 				return lost
 			}
@@ -123,9 +117,9 @@ func (d deletion) decide(name string) (back bool, waits string) {
 func (n *nodeWatch) bringBack(ctx context.Context, since time.Time) error {
 	if !since.IsZero() {
 		d := deletion{For: time.Since(since)}
-		d.Removed, d.Unknown = n.isRemoved(ctx, n.fence.read())
+		d.Removed, d.Unknown = n.removed(ctx, n.fence.read())
 		if d.Removed {
-			n.announcer.end(ctx)
+			n.speaker.end(ctx)
 		}
 		back, waits := d.decide(n.self.Node.Name)
 		n.board.wait(waits)
@@ -138,21 +132,21 @@ func (n *nodeWatch) bringBack(ctx context.Context, since time.Time) error {
 }
 
 // isRemoved says whether the cluster took this server out.
-func (n *nodeWatch) isRemoved(ctx context.Context, d election.Decree) (bool, error) {
-	if n.directory.answers.Load() {
-		standing, err := n.removals.Standing(ctx, agent.Caller{Inst: n.self.Inst})
+func (l *leaving) isRemoved(ctx context.Context, d election.Decree) (bool, error) {
+	if l.directory.answers.Load() {
+		standing, err := l.removals.Standing(ctx, agent.Caller{Inst: l.self.Inst})
 		return standing.Removed, err
 	}
-	return n.leaving.othersRemoved(ctx, d)
+	return l.othersRemoved(ctx, d)
 }
 
 // askRemoved asks until somebody knows whether the cluster took this server out while its
 // agent was down: the speaker may still run by the plan of the member that it was.
 func (n *nodeWatch) askRemoved(ctx context.Context, d election.Decree) error {
 	for {
-		removed, err := n.isRemoved(ctx, d)
+		removed, err := n.removed(ctx, d)
 		if removed {
-			n.announcer.end(ctx)
+			n.speaker.end(ctx)
 		}
 		if err == nil || sleep(ctx, lastPause) != nil {
 			return nil

@@ -29,7 +29,7 @@ func TestDeletedNodeComesBack(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, all []string) {
 		for name, role := range map[string]string{"w1": "worker", "cp2": "control-plane"} {
 			w.deleteNode(name)
-			w.awaitStage(t, w.named(name), func(_ *world, s *testServer) bool { return s.agent().board.read().Waiting != "" })
+			w.awaitStage(t, w.named(name), func(_ *world, s *testServer) bool { return s.agent().session.board.read().Waiting != "" })
 			w.says(name, member.Waiting, "its node "+name+" to be created again, because somebody deleted it; to remove a server permanently, run bootstrap leave on it")
 			w.formed(10*time.Second, all...)
 			if got := w.returnedOf(name); !slices.Equal(got, []string{name + " " + role}) {
@@ -131,12 +131,12 @@ func TestStatusSaysWhomEtcdMisses(t *testing.T) {
 		w.powerOff("cp2")
 		unreachable := errors.New("the API server answered 500: etcdserver: request timed out")
 		a := w.named("cp1").agent()
-		if got := a.nodeWatch.notReady(t.Context(), unreachable); got != waitsForAPI {
+		if got := a.status.node.notReady(t.Context(), unreachable); got != waitsForAPI {
 			t.Errorf("with two of three: %s", got)
 		}
 		w.powerOff("cp3")
 		const want = "etcd to have a majority: 1 of 3 members answer, and 2 are needed; power on cp2, cp3"
-		if got := a.nodeWatch.notReady(t.Context(), unreachable); got != want {
+		if got := a.status.node.notReady(t.Context(), unreachable); got != want {
 			t.Errorf("with one of three: %s", got)
 		}
 	})

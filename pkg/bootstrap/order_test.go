@@ -24,7 +24,7 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 		var full atomic.Bool
 		cfg := election.Config{SpecID: "spec", N: 5, Q: 4}
 		state, _, _ := election.Settle(nil, cfg, election.Hardware{HW: "hw"}, "inst")
-		f := newFence(newStatusBoard(slog.New(slog.DiscardHandler), func(string) {}, time.Now), election.New(cfg, election.Self{Name: "cp1"}, state))
+		f := newFence(newStatusBoard(slog.New(slog.DiscardHandler), func(string) {}, time.Now), election.New(cfg, election.Self{Name: "cp1"}, state), fenceEffects{})
 		f.save = func(election.State) error {
 			if full.Load() {
 				return unix.ENOSPC
@@ -51,7 +51,8 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 			Version: election.MessageVersion, Kind: election.MsgPrepare, SpecID: "spec", Config: cfg.Hash(), Ballot: election.Ballot{Round: 1, Inst: "other"}}})
 		give("nothing was done")
 		full.Store(false)
-		pass(time.Minute)
+		time.Sleep(time.Minute) // virtual
+		synctest.Wait()
 		synctest.Wait()
 		if f.read().Lowered {
 			t.Error("the order was carried out after all")
@@ -59,7 +60,8 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 		full.Store(true)
 		give("takes effect once it is")
 		full.Store(false)
-		pass(time.Minute)
+		time.Sleep(time.Minute) // virtual
+		synctest.Wait()
 		synctest.Wait()
 		if !f.read().Lowered {
 			t.Error("the order that was taken is not carried out")

@@ -5,16 +5,20 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
+// renewJoinEvery is how often a holder renews the join turn, which is taken over after 3 minutes
+// without a renewal.
+const renewJoinEvery = 20 * time.Second
+
 // planeTurn lets one control plane at a time touch what all of them are needed for: etcd's
 // voters, API servers and those who lead. It is the turn that joins take.
 type planeTurn struct {
 	*session
-	directory *ownDirectory
 }
 
 // errand is what a control plane does in its turn.
@@ -28,7 +32,9 @@ type errand struct {
 }
 
 // waitsForTurn is no failure, but what a control plane waits for.
-type waitsForTurn struct{ error }
+type waitsForTurn struct{ Reason string }
+
+func (w waitsForTurn) Error() string { return w.Reason }
 
 // take does an errand, or says what it waits for.
 func (t *planeTurn) take(ctx context.Context, e errand) error {
@@ -53,7 +59,7 @@ func (t *planeTurn) acquire(ctx context.Context, e errand) (release func(), err 
 		return nil, fmt.Errorf("%s when it is this server's turn: %w", e.text, err)
 	}
 	if !turn.Granted {
-		return nil, waitsForTurn{fmt.Errorf("%s when it is this server's turn; %s has the turn now", e.text, t.directory.nameOf(ctx, turn.Holder))}
+		return nil, waitsForTurn{fmt.Sprintf("%s when it is this server's turn; %s has the turn now", e.text, t.directory.nameOf(ctx, turn.Holder))}
 	}
 	if err := t.awaitOthers(ctx, e); err != nil {
 		t.directory.giveBack(ctx, turn)
@@ -109,7 +115,7 @@ func (t *planeTurn) awaitOthers(ctx context.Context, e errand) error {
 		}
 	}
 	if waits := e.waits(notReady); waits != "" {
-		return waitsForTurn{fmt.Errorf("%s in turns; this server waits for %s", e.text, waits)}
+		return waitsForTurn{fmt.Sprintf("%s in turns; this server waits for %s", e.text, waits)}
 	}
 	return nil
 }

@@ -16,13 +16,11 @@ import (
 // rebuilder does a restore on the server that was decided, a survivor or a new one.
 type rebuilder struct {
 	*session
-	hands        Restorer
-	journal      Journal
-	kubernetes   Kubernetes
-	revisions    Revisions
-	directory    *ownDirectory
-	registration *registration
-	node         *nodeBuilder
+	hands          Restorer
+	journal        Journal
+	kubernetes     restoreAPI
+	revisions      Revisions
+	installVersion func(ctx context.Context, version string, controlPlane bool) error
 }
 
 var errAdopted = errors.New("this server has taken keys and spec from a snapshot: the agent starts again, as a control plane")
@@ -59,7 +57,7 @@ func (r *rebuilder) adopt(ctx context.Context, life election.Life) error {
 // pending is the life that this server begins, while it is no node yet.
 func (r *rebuilder) pending() (election.Life, bool) {
 	s, err := r.fabric.Restore.State()
-	return s.Life, err == nil && s.Life.Inst == r.self.Inst && !hasNode(r.kubernetes)
+	return s.Life, err == nil && s.Life.Inst == r.self.Inst && !r.hasNode()
 }
 
 // build takes the place of kubeadm join on such a server, and does nothing on others.
@@ -71,10 +69,10 @@ func (r *rebuilder) build(ctx context.Context) error {
 		}
 		r.board.enter(member.Joining)
 		saved, err := r.hands.Saved(life)
-		if err = cmp.Or(err, r.node.host.await(ctx)); err != nil {
+		if err = cmp.Or(err, r.preparation.await(ctx)); err != nil {
 			return err
 		}
-		if err := r.node.version.fit(ctx, saved.Kubernetes, true); err != nil {
+		if err := r.installVersion(ctx, saved.Kubernetes, true); err != nil {
 			return err
 		}
 		if err := r.restoreData(ctx, life); err != nil {
@@ -122,7 +120,7 @@ func (r *rebuilder) handOver(ctx context.Context, life election.Life) error {
 		return err
 	}
 	_, err = authority.WriteLease(ctx, plan.Lease{CAHash: d.Leader.CAHash, Epoch: d.Epoch, Generation: life.Generation(), Holder: r.self.Inst, Version: lease.Version})
-	wake(r.directory.news)
+	r.directory.recheck()
 	return err
 }
 

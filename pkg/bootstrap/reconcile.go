@@ -48,7 +48,7 @@ func (l *lives) reconcile(ctx context.Context, life election.Life) error {
 
 // settledVersion is that of this server's API server, or "" while an upgrade may still roll it back.
 func (l *lives) settledVersion(ctx context.Context) (string, error) {
-	upgrades := l.node.version.upgrades
+	upgrades := l.upgrades
 	last, err := upgrades.Last()
 	_, apiServer, unknown := upgrades.Versions(ctx)
 	if err = errors.Join(err, unknown); err != nil || last.Stage == plan.UpgradeKubeadm || last.Stage == plan.UpgradeBack {

@@ -38,13 +38,15 @@ func (w *world) stored() runningCluster {
 }
 
 // rotateSteps is bootstrap rotate encryption, interrupted after some steps.
-func (w *world) rotateSteps(on string, steps int) {
+func (w *world) rotateSteps(on string, steps int) (last Rotation) {
 	for i := range steps {
-		if r, err := w.named(on).server().RotateEncryption(w.t.Context(), true, i == 0); err != nil || r.Done {
-			return
+		var err error
+		if last, err = w.named(on).server().RotateEncryption(w.t.Context(), true, i == 0); err != nil || last.Done {
+			break
 		}
 		pass(41 * time.Second) // until the API servers have loaded their keys
 	}
+	return last
 }
 
 // upgradeByKubeadm writes a control plane's manifests from kubeadm-config, at the next patch version.
@@ -70,7 +72,7 @@ func (w *world) upgradeByKubeadm(name string) {
 func TestRotationStartsOverAfterRestore(t *testing.T) {
 	inVault(t, 1, true, func(t *testing.T, w *world, _ []string) {
 		before, cp1 := w.saveArchive("cp1", func() {}), w.named("cp1")
-		if w.rotateSteps("cp1", 3); !cp1.server().rewrite.done {
+		if !allRewritten(w.rotateSteps("cp1", 3)) {
 			t.Fatal("the Secrets were not rewritten")
 		}
 		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Stopped = true })
@@ -160,8 +162,8 @@ func TestRestoreOnNewServer(t *testing.T) {
 // An agent that restarts during a restore may reach the API server before its fence has started.
 func TestHandOverWaitsForTheDecree(t *testing.T) {
 	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
-		early := *w.named("cp1").server().rebuilder
-		early.session = &session{self: early.self, fabric: early.fabric, fence: &fence{}}
+		early := *w.named("cp1").agent().recovery.rebuilder
+		early.session = &session{self: early.self, fabric: early.fabric, directory: early.directory, registration: early.registration, fence: &fence{}}
 		err := early.handOver(t.Context(), election.Life{Number: 1})
 		if lease, _, _ := early.directory.authority.Lease(t.Context()); err == nil || lease.CAHash == "" {
 			t.Errorf("%v; the Lease is %+v", err, lease)

@@ -32,9 +32,8 @@ const (
 // and its row in the directory.
 type registration struct {
 	*session
-	journal   Journal
-	directory *ownDirectory
-	knocker   *knocker
+	journal Journal
+	knocker *knocker
 	// unapproved says that the last attempt ended at a closed door.
 	unapproved atomic.Bool
 }

@@ -15,9 +15,8 @@ const caMap, caKey = "muster-ca", "certificates"
 // caRenewal is the task of installing them, and the order to do so.
 type caRenewal struct {
 	*session
-	cas       CARenewal
-	directory *ownDirectory
-	server    *upkeepServer
+	cas    CARenewal
+	server *upkeepServer
 }
 
 // RenewCAs gives the CAs another ten years; without yes it only says so.

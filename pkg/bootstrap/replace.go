@@ -84,7 +84,7 @@ const etcdctl = "kubectl -n kube-system exec etcd-%s -- etcdctl --cacert /etc/ku
 // leftEtcd refuses to remove a member whose etcd votes: its certificates for etcd
 // are Kubernetes' and would go on to be good.
 func (rm *removals) leftEtcd(ctx context.Context, name string) error {
-	votes, err := rm.kubernetes.Promoted(ctx, name)
+	votes, err := rm.etcd.Promoted(ctx, name)
 	if err != nil {
 		return fmt.Errorf("whether %s is a voting member of etcd is not known here: %w: %w", name, err, agent.ErrNotReady)
 	}

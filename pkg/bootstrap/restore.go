@@ -33,16 +33,14 @@ const keysTimeout = 5 * time.Minute
 // lives has this server follow what the vote on restores decides.
 type lives struct {
 	*session
-	hands        Restorer
-	etcd         EtcdData
-	journal      Journal
-	kubernetes   Kubernetes
-	encryption   Encryption
-	directory    *ownDirectory
-	registration *registration
-	node         *nodeBuilder
-	rebuilder    *rebuilder
-	ordered      chan struct{}
+	hands      Restorer
+	etcd       EtcdData
+	journal    Journal
+	kubernetes restoreAPI
+	encryption Encryption
+	upgrades   Upgrades
+	rebuilder  *rebuilder
+	ordered    chan struct{}
 
 	resumed election.RestoreSlot // in which the kubelet was last started
 	stopped time.Time
@@ -123,7 +121,7 @@ func (l *lives) step(ctx context.Context) (doing string, err error) {
 		return "it has no vote on restores", err
 	}
 	l.directory.heard(s.Life.Generation())
-	plane := l.journal.Done(StepControlPlane) && hasNode(l.kubernetes)
+	plane := l.journal.Done(StepControlPlane) && l.hasNode()
 	if s.Stopped && l.journal.Done(StepControlPlane) {
 		return l.awaitDecision(ctx)
 	}
@@ -195,7 +193,7 @@ func (l *lives) awaitDecision(ctx context.Context) (doing string, err error) {
 
 // restore is the part of the server that was decided.
 func (l *lives) restore(ctx context.Context, life election.Life) (doing string, err error) {
-	if !hasNode(l.kubernetes) {
+	if !l.hasNode() {
 		if err := l.rebuilder.adopt(ctx, life); err != nil {
 			return "it takes the cluster's keys from the snapshot", err
 		}

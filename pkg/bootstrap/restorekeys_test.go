@@ -36,14 +36,14 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inVault(t, 3, true, func(t *testing.T, w *world, _ []string) {
 				life := election.Life{Number: 1, Inst: w.named("cp1").inst, Name: "cp1"}
-				cp3 := w.named("cp3").agent().server.lives
-				l := &lives{session: cp3.session, hands: cp3.hands, encryption: cp3.encryption, etcd: etcdAt{revision: life.Revision()}}
+				cp3, etcd := w.named("cp3").agent(), &etcdAt{revision: life.Revision()}
+				l := newRecovery(cp3.session, recoveryDeps{Restorer: cp3.Upkeep.Restorer, Encryption: cp3.Encryption, Etcd: etcd}).controller
 				for _, off := range row.off {
 					w.powerOff(off)
 				}
 				pass(time.Minute) // until gossip has noticed
 				if row.notReady {
-					w.named("cp1").agent().board.change(func(s *member.Status) { s.Restore = "it restores the data of etcd" })
+					w.named("cp1").agent().session.board.change(func(s *member.Status) { s.Restore = "it restores the data of etcd" })
 				}
 				var restored encryption.Keys
 				_ = fakeUpkeep{w.named("cp2")}.do("", func(*upkept) {
@@ -52,7 +52,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 					restored = own.file
 				})
 				doing, err := l.yield(t.Context(), life)
-				keys, _, _ := l.encryption.EncryptionKeys()
+				keys, _, _ := cp3.Encryption.EncryptionKeys()
 				if (doing == "") != row.gets || keys.Equal(restored) != row.gets {
 					t.Fatalf("%q, %v; it has %v, and cp2 has %v", doing, err, keys, restored)
 				}
@@ -60,7 +60,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 					return
 				}
 				l.tell(doing, err)
-				l.etcd = etcdAt{} // it restarts meanwhile
+				etcd.revision = 0 // it restarts meanwhile
 				pass(keysTimeout)
 				if doing, err := l.yield(t.Context(), life); doing != "" {
 					t.Errorf("it still waits: %q, %v", doing, err)

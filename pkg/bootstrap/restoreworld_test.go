@@ -275,7 +275,7 @@ func (w *world) survive(d disaster, planes []string) {
 				w.t.Fatalf("the agent of the new server ended with %v", err)
 			}
 		case <-time.After(time.Minute):
-			w.t.Fatalf("the new server does not adopt the snapshot: %q", s.agent().board.read().Restore)
+			w.t.Fatalf("the new server does not adopt the snapshot: %q", s.agent().session.board.read().Restore)
 		}
 		w.boot(d.on) // as systemd does
 	}
@@ -314,7 +314,7 @@ func (w *world) awaitRestored(names ...string) {
 		s := w.named(name)
 		w.eventually(10*time.Minute, "the restore on "+name, func() error {
 			if done, doing := s.agent().server.Restoring(); !done || doing != "" || (fakeUpkeep{s}).Lost() {
-				now := s.agent().board.read()
+				now := s.agent().session.board.read()
 				return fmt.Errorf("%q; phase %s, waiting for %q, problem %q, etcd %q", doing, now.Phase, now.Waiting, now.Problem, now.Etcd)
 			}
 			return nil

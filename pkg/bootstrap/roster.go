@@ -17,9 +17,7 @@ import (
 // roster keeps the list of members on this disk, and asks them for news of a restore.
 type roster struct {
 	*session
-	directory *ownDirectory
-	rows      func(context.Context) []member.Member
-	problem   atomic.Pointer[string]
+	problem atomic.Pointer[string]
 }
 
 // keep does both when servers come or go, and once a minute. Large clusters take their time: all
@@ -52,6 +50,14 @@ func (r *roster) keep(ctx context.Context) error {
 	return nil
 }
 
+// lastProblem returns why news of a restore could not be learned, or "".
+func (r *roster) lastProblem() string {
+	if text := r.problem.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
 // refresh stores what the directory lists. Only control planes learn who founded the cluster,
 // and who was removed.
 func (r *roster) refresh(ctx context.Context) (all []member.Record) {
@@ -60,7 +66,7 @@ func (r *roster) refresh(ctx context.Context) (all []member.Record) {
 	if db, err := r.directory.open(); err == nil {
 		all, _ = db.Records(ctx) // the former list stays
 	} else if r.board.read().Role == member.Worker {
-		for _, m := range r.rows(ctx) {
+		for _, m := range r.knownRows(ctx) {
 			all = append(all, member.Record{Inst: m.Inst, HW: m.HW, Name: m.Name, Address: m.Address, Role: m.Role})
 		}
 	}

@@ -24,20 +24,19 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return serveLocal(ctx, a.server) })
 	work.Go(func() error { return a.Outward.Run(ctx) })
-	work.Go(func() error { return a.server.lookout.watch(ctx) })
+	work.Go(func() error { return a.status.monitor.watch(ctx) })
 	work.Go(func() error {
 		err := a.boot(ctx, work)
-		var stop permanentError
-		if errors.As(err, &stop) && ctx.Err() == nil {
+		if cause := permanentCause(err); cause != nil && ctx.Err() == nil {
 			// Keep serving: a person must be able to ask why.
-			a.board.stop(stop.error)
+			a.session.board.stop(cause)
 			<-ctx.Done()
 			return nil
 		}
 		return err
 	})
 	err := work.Wait()
-	a.elasticIPs.announcers.Wait()
+	a.routing.elasticIPs.wait()
 	if err != nil && ctx.Err() == nil || err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -58,35 +57,35 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return a.stayDown(ctx, settled.Buried)
 	}
 	if a.Journal.Done(StepLeft) {
-		return a.leaving.stayOut(ctx)
+		return a.membership.leaver.stayOut(ctx)
 	}
 	void := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
 	if err := a.startNetwork(ctx, void); err != nil {
 		return err
 	}
-	background(a.network.heal)
-	background(a.network.guardPorts)
-	background(a.host.run)
+	background(a.routing.network.heal)
+	background(a.routing.network.guardPorts)
+	background(a.session.preparation.run)
 
-	a.board.enter(member.RollCall)
-	err = a.board.until(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
-		a.fabric, err = a.Connect(ctx, a.self, a.server)
+	a.session.board.enter(member.RollCall)
+	err = a.session.board.until(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
+		a.session.fabric, err = a.Connect(ctx, a.session.self, a.server)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	a.voter.start(ctx, work, settled)
-	a.connected.Store(true)
-	background(a.fabric.Run)
-	background(a.voter.watchPeers)
-	background(a.exchange.keep)
-	background(a.scaleDown.watch)
-	background(a.server.roster.keep)
-	background(a.server.lives.follow)
-	background(a.server.lookout.keepMarks)
-	if !a.joining() {
-		background(a.fitness.watch)
+	a.formation.voter.start(ctx, work, settled)
+	a.session.connected.Store(true)
+	background(a.session.fabric.Run)
+	background(a.formation.voter.watchPeers)
+	background(a.rollout.agent.keep)
+	background(a.membership.scaleDown.watch)
+	background(a.recovery.roster.keep)
+	background(a.recovery.controller.follow)
+	background(a.status.monitor.keepMarks)
+	if !a.session.joining() {
+		background(a.formation.fitness.watch)
 	}
 
 	decree, err := a.decide(ctx, void)
@@ -99,8 +98,8 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	if err := a.Journal.Enter(decree.Epoch); err != nil {
 		return err
 	}
-	work.Go(func() error { return a.voter.watchEpoch(ctx, decree.Epoch) })
-	if err := a.node.standFirst(ctx, decree); err != nil {
+	work.Go(func() error { return a.formation.voter.watchEpoch(ctx, decree.Epoch) })
+	if err := a.formation.node.standFirst(ctx, decree); err != nil {
 		return err
 	}
 	return a.serveAsMember(ctx, work, decree)
@@ -111,20 +110,20 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 // ends when this server leaves.
 func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	running, hindered := a.Revisions.Running()
-	a.spec.known.runs(running.Revision, hindered)
-	duty := a.leaving.duty(ctx)
+	a.rollout.known.runs(running.Revision, hindered)
+	duty := a.membership.leaver.duty(ctx)
 	if a.Journal.Done(StepControlPlane) || a.Journal.Done(StepWorker) {
-		work.Go(func() error { return a.nodeWatch.askRemoved(duty, d) })
+		work.Go(func() error { return a.status.node.askRemoved(duty, d) })
 	}
-	role, err := a.registration.take(duty, work, d, func(ctx context.Context) error { return a.keeper.keep(ctx, d) })
+	role, err := a.session.registration.take(duty, work, d, func(ctx context.Context) error { return a.membership.directory.keep(ctx, d) })
 	if err != nil {
 		return err
 	}
-	work.Go(func() error { return a.server.keyKeeper.keep(duty) })
+	work.Go(func() error { return a.membership.keys.keep(duty) })
 	if err := a.runNode(duty, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}
-	return a.leaving.leave(ctx, d, role)
+	return a.membership.leaver.leave(ctx, d, role)
 }
 
 // runNode makes this server a node and keeps it one. It returns without an error at the end
@@ -137,7 +136,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	work.Go(func() error {
 		select {
 		case <-ctx.Done():
-		case <-a.leaving.ordered:
+		case <-a.membership.leaver.orderedToLeave():
 		}
 		stop()
 		return nil
@@ -146,18 +145,18 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	if err == nil {
 		controlPlane := d.Mine || role == member.ControlPlane
 		if !controlPlane {
-			a.elasticIPs.announcers.Go(func() { a.announcer.keep(ctx, false) })
+			a.routing.elasticIPs.spawn(func() { a.routing.announcer.keep(ctx, false) })
 		}
-		a.elasticIPs.announcers.Go(func() { a.services.follow(ctx, controlPlane) })
-		work.Go(func() error { return a.spec.follow(ctx, d, role) })
-		work.Go(func() error { return a.certificates.keep(ctx, d, role) })
-		work.Go(func() error { return a.upkeeper.keep(ctx) })
+		a.routing.elasticIPs.spawn(func() { a.routing.services.follow(ctx, controlPlane) })
+		work.Go(func() error { return a.rollout.follower.follow(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.certificates.keep(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.scheduler.keep(ctx) })
 		if controlPlane {
-			work.Go(func() error { return a.server.turns.tidy(ctx) })
+			work.Go(func() error { return a.turns.server.tidy(ctx) })
 		}
-		work.Go(func() error { return a.server.snapshotKeeper.keep(ctx) })
-		work.Go(func() error { return a.nodeWatch.mark(ctx, role) })
-		err = a.nodeWatch.stay(ctx)
+		work.Go(func() error { return a.upkeep.snapshots.keep(ctx) })
+		work.Go(func() error { return a.status.node.mark(ctx, role) })
+		err = a.status.node.stay(ctx)
 	}
 	if a.Journal.Done(StepLeaving) {
 		return nil
@@ -167,34 +166,34 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 
 // becomeNode returns when this server has made the cluster, or joined it.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if _, restores := a.server.rebuilder.pending(); d.Phase == election.PhaseSealed && !hasNode(a.Kubernetes) && !restores {
+	if _, restores := a.recovery.rebuilder.pending(); d.Phase == election.PhaseSealed && !a.session.hasNode() && !restores {
 		// An exchange of the agent needs its unit, which preparation installs.
-		if err := a.host.await(ctx); err != nil {
+		if err := a.session.preparation.await(ctx); err != nil {
 			return err
 		}
-		if err := a.spec.catchUp(ctx, d); err != nil {
+		if err := a.rollout.follower.catchUp(ctx, d); err != nil {
 			return err
 		}
 	}
 	if !d.Mine && role != member.ControlPlane {
-		return a.node.joinWorker(ctx, d)
+		return a.formation.node.joinWorker(ctx, d)
 	}
-	if err := a.spec.widen(ctx, d); err != nil {
+	if err := a.rollout.follower.widen(ctx, d); err != nil {
 		return err
 	}
-	a.elasticIPs.announcers.Go(func() { a.elasticIPs.hold(ctx) })
-	a.elasticIPs.announcers.Go(func() { a.announcer.keep(ctx, true) })
-	work.Go(func() error { return a.etcdRepair.watch(ctx, d) })
+	a.routing.elasticIPs.spawn(func() { a.routing.elasticIPs.hold(ctx) })
+	a.routing.elasticIPs.spawn(func() { a.routing.announcer.keep(ctx, true) })
+	work.Go(func() error { return a.recovery.repair.watch(ctx, d) })
 	var err error
 	if d.Mine {
-		work.Go(func() error { return a.node.rememberSealed(ctx) })
-		err = a.node.lead(ctx, d)
-	} else if err = a.server.rebuilder.build(ctx); err == nil {
-		err = a.node.joinControlPlane(ctx, work, d)
+		work.Go(func() error { return a.formation.node.rememberSealed(ctx) })
+		err = a.formation.node.lead(ctx, d)
+	} else if err = a.recovery.rebuilder.build(ctx); err == nil {
+		err = a.formation.node.joinControlPlane(ctx, work, d)
 	}
 	if err == nil {
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
-		work.Go(func() error { return a.assignAddresses(ctx) })
+		work.Go(func() error { return a.routing.assigner.assignAddresses(ctx) })
 	}
 	return err
 }
@@ -203,12 +202,12 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 // which is an add-on.
 func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	var was error
-	err := a.Addons.Run(ctx, a.self, first, func(list []member.AddonStatus, problem error) {
-		a.board.change(func(s *member.Status) { s.Addons = list })
+	err := a.Addons.Run(ctx, a.session.self, first, func(list []member.AddonStatus, problem error) {
+		a.session.board.change(func(s *member.Status) { s.Addons = list })
 		if was != nil && problem == nil {
-			a.board.solved(was)
+			a.session.board.solved(was)
 		} else if problem != nil {
-			a.board.problem(problem)
+			a.session.board.problem(problem)
 		}
 		was = problem
 	})
@@ -223,7 +222,7 @@ func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 func (a *Agent) startNetwork(ctx context.Context, void bool) error {
 	leaving := a.Journal.Done(StepLeaving)
 	if leaving {
-		if err := a.board.until(ctx, "the Elastic IPs to be withdrawn", a.elasticIPs.yield); err != nil {
+		if err := a.session.board.until(ctx, "the Elastic IPs to be withdrawn", a.routing.elasticIPs.yield); err != nil {
 			return err
 		}
 	}
@@ -232,19 +231,19 @@ func (a *Agent) startNetwork(ctx context.Context, void bool) error {
 			return err
 		}
 	}
-	return a.network.layRoutes(ctx, void || leaving)
+	return a.routing.network.layRoutes(ctx, void || leaving)
 }
 
 // decide returns when GO is decided, whoever holds it. A joining
 // server waits until the cluster that it pins is sealed, unless its node is void
 // and stays down.
 func (a *Agent) decide(ctx context.Context, void bool) (election.Decree, error) {
-	return a.awaitDecree(ctx, func(d election.Decree) bool {
-		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.joining()) {
+	return a.session.awaitDecree(ctx, func(d election.Decree) bool {
+		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.session.joining()) {
 			return true
 		}
-		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.joining() && a.board.read().Phase == member.RollCall {
-			a.board.enter(member.Deciding)
+		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.session.joining() && a.session.board.read().Phase == member.RollCall {
+			a.session.board.enter(member.Deciding)
 		}
 		return false
 	})

@@ -66,7 +66,7 @@ func (w *keptCluster) await(limit time.Duration, want int, what string, is func(
 		if time.Since(began) > limit {
 			said := map[string]int{}
 			for _, s := range w.servers {
-				said[s.agent().board.read().Upkeep.Detail]++
+				said[s.agent().session.board.read().Upkeep.Detail]++
 			}
 			w.t.Fatalf("after %s, %d servers are %s, not %d; they say %v", limit, w.count(is), what, want, said)
 		}
@@ -110,7 +110,7 @@ func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 		w.on("cp1", func(u *upkept) { u.bad = "v1.37.2" })
 		w.order("v1.37.2")
 		pass(8 * time.Minute)
-		if u := w.named("cp1").agent().board.read().Upkeep; u.State != member.UpkeepRolledBack {
+		if u := w.named("cp1").agent().session.board.read().Upkeep; u.State != member.UpkeepRolledBack {
 			t.Fatalf("cp1 did not roll back: %+v", u)
 		}
 		load.rolledBack = w.callsPerSecond(period)

@@ -22,12 +22,12 @@ const (
 // planes than there are. They leave by themselves, one after the other.
 type scaleDown struct {
 	*session
-	journal   Journal
-	known     *specWatch
-	directory *ownDirectory
-	leaving   *leaving
-	drainer   *drainer
-	cordoned  bool // by the drainer
+	journal  Journal
+	known    *specWatch
+	leaving  *leaving
+	drainer  *drainer
+	server   *upkeepServer
+	cordoned bool // by the drainer
 }
 
 // watch looks whether it is this server's turn.
@@ -64,7 +64,7 @@ func (x *scaleDown) uncordon(ctx context.Context) error {
 		return nil
 	}
 	x.drainer.reset()
-	if _, err := x.drainer.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+	if _, err := x.server.ask(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
 		return fmt.Errorf("uncordoning its node: %w", err)
 	}
 	x.cordoned = false

@@ -50,7 +50,7 @@ func namesOf(c cluster.Cluster) (names []string) {
 func (s *testServer) MissingNames(plan.Node) ([]string, error) {
 	_, own, end := fakeCertificates{s}.open()
 	defer end()
-	return slices.DeleteFunc(namesOf(s.agent().cluster), func(n string) bool { return slices.Contains(own.names, n) }), nil
+	return slices.DeleteFunc(namesOf(s.agent().session.cluster), func(n string) bool { return slices.Contains(own.names, n) }), nil
 }
 
 func (s *testServer) AddNames(ctx context.Context, n plan.Node) error {

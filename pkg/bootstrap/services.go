@@ -95,7 +95,7 @@ func (f *serviceFollower) follow(ctx context.Context, controlPlane bool) {
 	for {
 		again := f.decide(s, &stands)
 		if again == 0 {
-			again = agentSeldom
+			again = 5 * time.Minute
 		}
 		select {
 		case <-ctx.Done():

@@ -27,6 +27,15 @@ type session struct {
 	fabric    Fabric
 	fence     *fence
 	connected atomic.Bool
+
+	directory    *ownDirectory
+	registration *registration
+	clocks       *clocks
+	preparation  *hostPreparation
+	planeTurn    *planeTurn
+	absences     *absences
+	disk         nodeDisk
+
 	// awaitsAgent says that this server lacks only the pinned agent to join. For the exchange
 	// that counts as ready.
 	awaitsAgent atomic.Bool
@@ -34,6 +43,15 @@ type session struct {
 	flagsMu sync.Mutex
 	flags   Flags // as gossip was last told
 }
+
+// nodeDisk reports what kubeadm has left on this server's disk.
+type nodeDisk interface {
+	Initialised() bool
+	Joined() bool
+}
+
+// hasNode reports whether kubeadm has created a node on this disk.
+func (s *session) hasNode() bool { return s.disk.Joined() || s.disk.Initialised() }
 
 // joining says that this server booted with joining user-data: it has no vote,
 // and comes to a cluster that has formed.

@@ -17,7 +17,7 @@ func (k *snapshotKeeper) Snapshots(ctx context.Context, from agent.Caller, r age
 	if r.Copy == nil || slices.ContainsFunc(list, func(s member.Snapshot) bool { return s.SHA256 == r.Copy.SHA256 }) {
 		return list, nil
 	}
-	planes := controlPlanes(k.rows(ctx))
+	planes := controlPlanes(k.knownRows(ctx))
 	i := slices.IndexFunc(planes, func(m member.Member) bool { return m.Inst == from.Inst })
 	if i < 0 { // its files would push the real ones out
 		return nil, fmt.Errorf("instance %s is not known here as a control plane: %w", from.Inst, agent.ErrRefused)
@@ -54,14 +54,14 @@ func MergeSnapshots(on map[string][]member.Snapshot) []KeptSnapshot {
 }
 
 // ListSnapshots asks all servers that this one knows of, with or without a directory.
-func (s *Server) ListSnapshots(ctx context.Context) (all []KeptSnapshot, silent []string) {
+func (k *snapshotKeeper) ListSnapshots(ctx context.Context) (all []KeptSnapshot, silent []string) {
 	var known []member.Member
-	for _, one := range s.Servers(ctx) {
+	for _, one := range k.servers(ctx) {
 		if one.Inst != "" {
 			known = append(known, one.Member)
 		}
 	}
-	return s.listOn(ctx, known)
+	return k.listOn(ctx, known)
 }
 
 // listOn lists the snapshots of this server and of some others.

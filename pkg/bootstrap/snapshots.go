@@ -43,10 +43,11 @@ func (k *snapshotKeeper) databaseTimeout() time.Duration {
 // snapshotKeeper saves etcd on control planes, and has other servers keep copies.
 type snapshotKeeper struct {
 	*session
-	store  Snapshots
-	etcd   EtcdData
-	server *upkeepServer
-	rows   func(context.Context) []member.Member
+	store   Snapshots
+	etcd    EtcdData
+	quorum  upkeepHealth
+	server  *upkeepServer
+	servers func(context.Context) []member.Status // as status has them
 
 	mu     sync.Mutex // one saves, tests or copies at a time
 	looks  int        // in a row at which one was due
@@ -106,7 +107,7 @@ func (k *snapshotKeeper) note(last *error, err error) {
 func (k *snapshotKeeper) look(ctx context.Context, every time.Duration) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	rows := k.rows(ctx)
+	rows := k.knownRows(ctx)
 	// In this order, a save that ends meanwhile is seen by one of the two.
 	saving := savingNow(k.askControlPlanes(ctx, rows))
 	newest := k.newest(ctx, rows)
@@ -165,7 +166,7 @@ func (k *snapshotKeeper) newest(ctx context.Context, rows []member.Member) (newe
 func (k *snapshotKeeper) current(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshotLook)
 	defer cancel()
-	if _, err := k.server.kubernetes.EtcdHas(ctx, k.self.Node.Name, k.self.Node.Private); err != nil {
+	if _, err := k.quorum.EtcdHas(ctx, k.self.Node.Name, k.self.Node.Private); err != nil {
 		return fmt.Errorf("this server's etcd reaches no majority, so only bootstrap snapshot saves it: %w", err)
 	}
 	return nil
@@ -279,7 +280,7 @@ func (k *snapshotKeeper) fresh(ctx context.Context, within time.Duration) error 
 	recent := func(s member.Snapshot) bool { // one from before a restore has other data
 		return k.now().Sub(s.Time) < within && s.Revision >= vote.Life.Revision()
 	}
-	rows := k.rows(ctx)
+	rows := k.knownRows(ctx)
 	newest := k.newest(ctx, rows)
 	if recent(newest) {
 		return divergence(newest)
@@ -310,7 +311,7 @@ func (k *snapshotKeeper) SaveSnapshot(ctx context.Context) (one member.Snapshot,
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	rows := k.rows(ctx)
+	rows := k.knownRows(ctx)
 	done := k.announce()
 	one, err = k.save(ctx, k.newest(ctx, rows))
 	if done(); err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 func (w *keptCluster) snapshotStatus(name string) member.SnapshotStatus {
-	return w.named(name).agent().board.read().Snapshots
+	return w.named(name).agent().session.board.read().Snapshots
 }
 
 func TestLargeDatabaseIsSavedOnce(t *testing.T) {
@@ -38,7 +38,7 @@ func TestUpgradesShareOneSnapshot(t *testing.T) {
 		d.use(w)
 		var all sync.WaitGroup
 		for _, name := range []string{"cp1", "cp2", "cp3"} {
-			k := w.server(name).snapshotKeeper
+			k := w.named(name).agent().upkeep.snapshots
 			all.Go(func() {
 				if err := k.fresh(t.Context(), 10*time.Minute); err != nil {
 					t.Errorf("%s: %v", name, err)
@@ -54,12 +54,12 @@ func TestUpgradesShareOneSnapshot(t *testing.T) {
 func TestSnapshotFromBeforeARestoreIsNotFresh(t *testing.T) {
 	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
 		cp1 := w.named("cp1")
-		k := cp1.agent().server.snapshotKeeper
+		k := cp1.agent().upkeep.snapshots
 		before, _, err := k.SaveSnapshot(t.Context())
 		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Life = election.Life{Number: 1, Inst: cp1.inst, Name: "cp1"} })
 		w.awaitRestored("cp1")
 		pass(time.Second)
-		if err = errors.Join(err, k.fresh(t.Context(), time.Hour)); err != nil || k.store.List()[0].SHA256 == before.SHA256 {
+		if err = errors.Join(err, k.fresh(t.Context(), time.Hour)); err != nil || cp1.agent().Upkeep.Snapshots.List()[0].SHA256 == before.SHA256 {
 			t.Errorf("no new snapshot was saved: %v", err)
 		}
 	})
@@ -114,10 +114,10 @@ func TestSnapshotFromTheFutureHidesNothing(t *testing.T) {
 		future := member.Snapshot{SHA256: "future", Revision: 1000, Time: time.Now().AddDate(1, 0, 0)}
 		recent := member.Snapshot{SHA256: "recent", Revision: 90_000_000, Time: time.Now().Add(-time.Hour), Restored: future.Time}
 		w.on("cp1", func(u *upkept) { u.snapshots = []member.Snapshot{future, recent} })
-		k := w.server("cp1").snapshotKeeper
+		k := w.named("cp1").agent().upkeep.snapshots
 		k.tell()
 		all, _ := w.server("w1").ListSnapshots(t.Context())
-		newest := k.newest(t.Context(), k.rows(t.Context()))
+		newest := k.newest(t.Context(), k.knownRows(t.Context()))
 		if got := []string{w.snapshotStatus("cp1").Newest.SHA256, all[0].SHA256, newest.SHA256}; len(slices.Compact(slices.Clone(got))) != 1 || got[0] != "recent" {
 			t.Errorf("status, list and keeper take %v for the newest", got)
 		}

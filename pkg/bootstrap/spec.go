@@ -77,11 +77,9 @@ func (w *specWatch) saw(s member.Spec) member.Spec {
 // specFollower has this server run by the newest revision of the cluster's spec.
 type specFollower struct {
 	*session
-	revisions    Revisions
-	known        *specWatch
-	directory    *ownDirectory
-	registration *registration
-	exchange     *agentExchange
+	revisions Revisions
+	known     *specWatch
+	exchange  *agentExchange
 }
 
 // follow looks for a higher revision of the cluster's spec than the one that this

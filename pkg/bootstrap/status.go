@@ -20,17 +20,19 @@ import (
 // statusServer says how this server is, and the others that it knows of.
 type statusServer struct {
 	*session
-	network    Network
-	kubernetes Kubernetes
-	directory  *ownDirectory
-	known      *specWatch
-	surplus    *surplus
-	absences   *absences
-	roster     *roster
-	door       *doorServer
-	hands      Upkeep
-	origin     atomic.Pointer[string] // what is to be said of this instance's beginning
+	network        Network
+	kubernetes     statusAPI
+	known          *specWatch
+	roles          roleProblems
+	restoreProblem func() string
+	joinPolicy     func() *member.DoorStatus
+	system         System
+	etcd           EtcdData
+	origin         atomic.Pointer[string] // what is to be said of this instance's beginning
 }
+
+// setOrigin records a note on how this instance began, which status shows until the node is Ready.
+func (s *statusServer) setOrigin(text string) { s.origin.Store(&text) }
 
 // Status is what this server says of itself.
 func (s *statusServer) Status(ctx context.Context) member.Status {
@@ -50,18 +52,13 @@ func (s *statusServer) Status(ctx context.Context) member.Status {
 		texts = append(texts, *origin)
 	}
 	if s.connected.Load() {
-		status.NodeCA, status.Door = s.kubernetes.NodeCA(), s.door.status()
+		status.NodeCA, status.Door = s.kubernetes.NodeCA(), s.joinPolicy()
 		texts = append(texts, s.fence.problems()...)
-		texts = append(texts, s.surplus.problems(s.now())...)
+		texts = append(texts, s.roles.surplusProblems()...)
 		texts = append(texts, s.searchProblems()...)
-		texts = append(texts, s.eligibleProblems(status)...)
+		texts = append(texts, s.roles.eligibleProblems(status)...)
 	}
-	for _, text := range []*string{s.directory.lost.Load(), s.roster.problem.Load()} {
-		if text != nil {
-			texts = append(texts, *text)
-		}
-	}
-	for _, text := range []string{agentProblem(status.Agent), s.known.problem()} {
+	for _, text := range []string{s.directory.problem(), s.restoreProblem(), agentProblem(status.Agent), s.known.problem()} {
 		if text != "" {
 			texts = append(texts, text)
 		}
@@ -93,11 +90,11 @@ func (s *statusServer) health(ctx context.Context) *member.Health {
 	if !s.connected.Load() {
 		return nil
 	}
-	h := &member.Health{Directory: s.directory.answers.Load(), FullDisk: s.hands.System.FullDisk()}
-	if own := s.board.read(); own.Role == member.ControlPlane && hasNode(s.kubernetes) {
+	h := &member.Health{Directory: s.directory.answers.Load(), FullDisk: s.system.FullDisk()}
+	if own := s.board.read(); own.Role == member.ControlPlane && s.hasNode() {
 		ctx, cancel := context.WithTimeout(ctx, askEach/4) // who asks must not take this server for silent
 		defer cancel()
-		h.Etcd = &s.hands.Etcd.Ask(ctx, own.Address)[0]
+		h.Etcd = &s.etcd.Ask(ctx, own.Address)[0]
 	}
 	return h
 }
@@ -250,7 +247,7 @@ func unanswered(one answer, rows []member.Member) member.Status {
 
 // knownRows reads the directory, here or at a control plane; without one there
 // are no rows, and status shows those in sight.
-func (s *statusServer) knownRows(ctx context.Context) []member.Member {
+func (s *session) knownRows(ctx context.Context) []member.Member {
 	ctx, cancel := context.WithTimeout(ctx, askEach)
 	defer cancel()
 	if rows, err := s.directory.Members(ctx); err == nil {
@@ -275,7 +272,7 @@ var errNoRows = errors.New("the directory does not say who the members are; docs
 
 // members is the status of every member, to decide by: none is left out, and name and role
 // are the directory's. One that does not answer has no time.
-func (s *statusServer) members(ctx context.Context) ([]member.Status, error) {
+func (s *session) members(ctx context.Context) ([]member.Status, error) {
 	rows := slices.DeleteFunc(s.knownRows(ctx), func(m member.Member) bool { return !m.HasAgent() })
 	if len(rows) == 0 {
 		return nil, errNoRows

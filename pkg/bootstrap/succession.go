@@ -81,7 +81,7 @@ func (rm *removals) succeed(ctx context.Context, db Directory, from agent.Caller
 	if wait := c.waitsFor(); wait != "" { // without a question to etcd
 		return true, fmt.Errorf("%s: %w", wait, agent.ErrNotReady)
 	}
-	if c.Etcd, err = rm.kubernetes.EtcdMembers(ctx); err != nil {
+	if c.Etcd, err = rm.etcd.EtcdMembers(ctx); err != nil {
 		return true, fmt.Errorf("it gets that place automatically once etcd answers here: %w: %w", err, agent.ErrNotReady)
 	}
 	if wait := c.waitsFor(); wait != "" {

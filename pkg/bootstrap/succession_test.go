@@ -14,7 +14,7 @@ import (
 // awaitProblem waits until a server says what it waits for.
 func (w *world) awaitProblem(name, text string) {
 	w.until(time.Minute, name+" to say "+text, func() error {
-		if st := w.named(name).agent().board.read(); !strings.Contains(st.Problem, text) {
+		if st := w.named(name).agent().session.board.read(); !strings.Contains(st.Problem, text) {
 			return fmt.Errorf("it says %+v", st)
 		}
 		return nil

@@ -37,7 +37,7 @@ func (s *fenceServer) Fence(ctx context.Context, from agent.Caller, message []by
 	if s.behindDoor() {
 		sender, m = fenceQuestion(m)
 	}
-	answers, err := s.fence.ask(ctx, sender, m)
+	answers, err := s.session.fence.ask(ctx, sender, m)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (s *fenceServer) Supersede(ctx context.Context, yes bool, order election.Su
 	if err != nil {
 		return told, err
 	}
-	if s.fence.read().Phase == election.PhaseSealed {
+	if s.session.fence.read().Phase == election.PhaseSealed {
 		joined := strings.Join(s.joinedNodes(ctx), ",")
 		if joined == "" {
 			joined = "none"
@@ -109,7 +109,7 @@ func (s *fenceServer) act(ctx context.Context, e election.Event, yes bool) ([]st
 	if !s.connected.Load() {
 		return nil, fmt.Errorf("this server's fence is still starting: %w", agent.ErrNotReady)
 	}
-	weighed, refused, err := s.fence.act(ctx, e, yes)
+	weighed, refused, err := s.session.fence.act(ctx, e, yes)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", err, agent.ErrNotReady)

@@ -55,9 +55,10 @@ func (s *surplus) waiting(now time.Time) map[string]asker {
 	return out
 }
 
-func (s *surplus) problems(now time.Time) []string {
+// surplusProblems has one entry for each server that is waiting for approval.
+func (s *roleServer) surplusProblems() []string {
 	var out []string
-	for hw, a := range s.waiting(now) {
+	for hw, a := range s.surplus.waiting(s.now()) {
 		out = append(out, fmt.Sprintf("%s (%s, hardware %s) is waiting, because the cluster already has the servers that it expects: admit it with bootstrap approve %s, or power it off", a.name, a.address, hw, hw))
 	}
 	slices.Sort(out)

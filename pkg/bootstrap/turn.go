@@ -11,19 +11,17 @@ import (
 
 // Times of a turn.
 const (
-	turnEvery      = 500 * time.Millisecond
-	voteEvery      = 500 * time.Millisecond
-	renewJoinEvery = 20 * time.Second // a turn is taken over after 3 min without renewal
-	giveBackFor    = 3 * time.Minute  // by then another has taken the turn over
+	turnEvery   = 500 * time.Millisecond
+	voteEvery   = 500 * time.Millisecond
+	giveBackFor = 3 * time.Minute // by then another has taken the turn over
 )
 
 // joinTurn is this control plane's turn to join: they join one at a time.
 type joinTurn struct {
 	*session
-	registration *registration
-	etcd         Etcd
-	held         atomic.Pointer[agent.JoinTurn]
-	waits        bool // it has said whose turn it is
+	etcd  etcdVoter
+	held  atomic.Pointer[agent.JoinTurn]
+	waits bool // it has said whose turn it is
 }
 
 // acquire returns when it is this server's turn, or says whose it is. Once it has said so

@@ -72,11 +72,12 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.save(cluster.Upkeep{Window: []cluster.Window{{From: "00:00", To: "00:10"}}})
 		pass(time.Minute)
-		k := w.named("w1").agent().upkeeper
-		slow, turn := &slowFetch{task: k.tasks[len(k.tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		// The agent's own loop has nothing to do, and would reset the status.
-		k = &upkeeper{session: k.session, turns: noTurns{}, status: k.status, kubernetes: k.kubernetes, server: k.server, planeTurn: k.planeTurn, gate: k.gate,
-			drainer: &drainer{session: k.session, server: k.server}}
+		a := w.named("w1").agent()
+		host := a.Upkeep
+		host.Turns = noTurns{}
+		k := newUpkeep(a.session, upkeepDeps{Host: host, Health: a.Kubernetes, Turns: a.turns}).scheduler
+		slow, turn := &slowFetch{task: k.tasks[len(k.tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		var err error
 		for claimed := false; slow.prepared < 2; claimed = slow.prepared > 0 {
 			pass(time.Second)
@@ -152,7 +153,7 @@ func TestAgentUpgradePassesTheSameGate(t *testing.T) {
 		done(3*time.Minute, "")
 		w.turns.overlay.Delete("w4")
 		done(6*time.Minute, "w2 w3 w4")
-		if said := w.named("cp1").agent().board.read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
+		if said := w.named("cp1").agent().session.board.read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
 			t.Errorf("cp1 says %q", said)
 		}
 		w.boot("cp3")
@@ -197,7 +198,7 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 	show("", "")
 	pass(rand.N(6 * time.Minute)) // its task becomes due while others take turns
 	for show(task, member.UpkeepWaiting); sleep(ctx, rand.N(5*time.Second)) == nil; {
-		all, err := w.server(name).statusServer.members(ctx)
+		all, err := w.named(name).agent().session.members(ctx)
 		wait, yield := err != nil, false
 		for _, p := range all {
 			before := upkeepOrder(p, own) < 0
@@ -235,7 +236,7 @@ func TestUpkeepLeavesAScaleDownAlone(t *testing.T) {
 		w.order("v1.37.1")
 		w.says(6*time.Minute, "w1", "cordoned: true")
 		// On a worker nothing else writes this.
-		w.named("w1").agent().board.change(func(s *member.Status) { s.Spared = "it is surplus" })
+		w.named("w1").agent().session.board.change(func(s *member.Status) { s.Spared = "it is surplus" })
 		w.says(time.Minute, "w1", "upgrade waiting: it is leaving the cluster; cordoned: true")
 	})
 }

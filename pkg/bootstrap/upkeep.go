@@ -40,12 +40,11 @@ type upkeeper struct {
 	turns      Turns
 	tasks      []task // the most urgent first
 	status     *upkeepStatus
-	kubernetes Kubernetes
+	kubernetes upkeepHealth
 	server     *upkeepServer
 	drainer    *drainer
-	planeTurn  *planeTurn
-	ips        *elasticIPs
-	*gate
+	suspendIPs func(context.Context) (resume func())
+	gate       *gate
 }
 
 // keep looks for tasks until ctx ends.
@@ -162,7 +161,7 @@ func (k *upkeeper) verdict(ctx context.Context, t task, claimed bool) agent.Turn
 	if claimed {
 		r.ClaimedFor = k.now().Sub(own.Upkeep.Since)
 	}
-	v, unsafe := k.admit(ctx, r, spaceOf(t))
+	v, unsafe := k.gate.admit(ctx, r, spaceOf(t))
 	if unsafe && !k.isControlPlane() { // what stops one control plane is a warning for the others
 		k.status.standBack(true)
 	}
@@ -184,7 +183,7 @@ func spaceOf(t task) spaceFunc {
 // would only move DNS, and the pods of the only server have nowhere to go.
 func (k *upkeeper) drains(t member.Task) bool {
 	carriesPods := !k.isControlPlane() || k.cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
-	return !k.server.turns.alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
+	return !k.server.alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
 }
 
 func (k *upkeeper) begin(ctx context.Context, t task, turn Turn) (err error) {
@@ -229,7 +228,7 @@ func (k *upkeeper) finish(ctx context.Context, t task, turn Turn, release func()
 // join: it may be waiting for a member of etcd whose repair needs that.
 func (k *upkeeper) insist(ctx context.Context, t task, goal string, release func()) (outcome string, failed bool, err error) {
 	if k.isControlPlane() {
-		defer k.ips.standAside(ctx)()
+		defer k.suspendIPs(ctx)()
 	}
 	for {
 		end := k.planeTurn.resume(ctx, upkeepErrand)

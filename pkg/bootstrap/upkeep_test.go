@@ -77,7 +77,7 @@ func (w *keptCluster) does(want string) {
 func (w *keptCluster) says(after time.Duration, name, want string) {
 	w.t.Helper()
 	pass(after)
-	s := w.named(name).agent().board.read()
+	s := w.named(name).agent().session.board.read()
 	if got := fmt.Sprintf("%s %s: %s%s; cordoned: %t", s.Upkeep.Task, s.Upkeep.State, s.Upkeep.Detail, s.Snapshots.Problem, fakeUpkeep{w.named(name)}.get().cordoned); !strings.Contains(got, want) {
 		w.t.Fatalf("%s says %q, expected %q", name, got, want)
 	}
@@ -224,7 +224,7 @@ func TestAgentBeforeJoin(t *testing.T) {
 		w.named("w1").joinCA = w.named("cp1").caHash()
 		w.boot("w1")
 		w.formed(3*time.Minute, "w1")
-		if a := w.named("w1").agent().board.read().Agent; a.SHA256 != "new" {
+		if a := w.named("w1").agent().session.board.read().Agent; a.SHA256 != "new" {
 			t.Errorf("it joined with %+v", a)
 		}
 	})

@@ -14,9 +14,8 @@ import (
 // upkeepServer does in Kubernetes what a server needs for its turn, and may not do itself.
 type upkeepServer struct {
 	*session
-	directory  *ownDirectory
-	kubernetes Kubernetes
-	upgrades   Upgrades
+	kubernetes upkeepAPI
+	upgrades   manifestEdits
 	turns      *coordinator
 }
 
@@ -38,11 +37,11 @@ func (s *upkeepServer) Upkeep(ctx context.Context, from agent.Caller, r agent.Up
 	case err != nil:
 	case r.Step == agent.UpkeepDrain:
 		if err = s.kubernetes.CordonForUpkeep(ctx, row.Name, true); err == nil {
-			reply.Pods, err = evict(ctx, s.protecting(s.kubernetes), row.Name)
+			reply.Pods, err = evict(ctx, protecting(s.kubernetes, s.cluster.Spec.Upkeep.Drain), row.Name)
 		}
 	case r.Step == agent.UpkeepEvict:
 		if err = s.kubernetes.CordonForUpkeep(ctx, row.Name, true); err == nil {
-			reply.Drain, err = evictListed(ctx, s.protecting(s.kubernetes), row.Name, r.Drain)
+			reply.Drain, err = evictListed(ctx, protecting(s.kubernetes, s.cluster.Spec.Upkeep.Drain), row.Name, r.Drain)
 		}
 	case r.Step == agent.UpkeepUncordon:
 		err = s.kubernetes.CordonForUpkeep(ctx, row.Name, false)
@@ -58,6 +57,12 @@ func (s *upkeepServer) Upkeep(ctx context.Context, from agent.Caller, r agent.Up
 	}
 	return reply, err
 }
+
+// tidy removes finished turns from the ledger until ctx ends.
+func (s *upkeepServer) tidy(ctx context.Context) error { return s.turns.tidy(ctx) }
+
+// alone reports whether this control plane was the only member at the last survey.
+func (s *upkeepServer) alone() bool { return s.turns.size.Load() == 1 }
 
 // shortened is another server's text, fit to be shown.
 func shortened(text string, longest int) string {

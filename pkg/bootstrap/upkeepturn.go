@@ -14,19 +14,12 @@ import (
 // gate is what every disruptive step has to pass: upgrades of Kubernetes and of the agent, reboots,
 // CA renewals and defragmentation.
 type gate struct {
-	run     *session
-	planes  *upkeepServer
-	members func(context.Context) ([]member.Status, error)
-	etcd    Etcd
-	disk    DiskSpace
+	run    *session
+	planes *upkeepServer
+	etcd   etcdLister
+	disk   DiskSpace
 	// fallback decides here while the control planes run 6396cf5 or earlier, which coordinate no turns.
 	fallback *coordinator
-}
-
-func newGate(s *session, planes *upkeepServer, members func(context.Context) ([]member.Status, error), etcd Etcd, disk DiskSpace) *gate {
-	g := &gate{run: s, planes: planes, members: members, etcd: etcd, disk: disk}
-	g.fallback = newCoordinator(s, func(ctx context.Context) ([]member.Status, error) { return g.members(ctx) }, nil)
-	return g
 }
 
 // spaceFunc returns where a step writes, and how much.
@@ -76,12 +69,19 @@ func (g *gate) ask(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
 	return v
 }
 
+// How often a server asks for its turn.
+const (
+	claimedPoll = 3 * time.Second // it has claimed the turn
+	waitingPoll = 5 * time.Second // it is next in line
+	longestPoll = 5 * time.Minute
+)
+
 // askAgain is how long a server waits after a refusal. One that is far from its turn asks seldom.
 func askAgain(v agent.TurnReply, claimed bool) time.Duration {
 	if claimed {
-		return upkeepBusy
+		return claimedPoll
 	}
-	return min(agentLook+time.Duration(v.Ahead)*2*time.Second, agentSeldom)
+	return min(waitingPoll+time.Duration(v.Ahead)*2*time.Second, longestPoll)
 }
 
 // upkeepOrder puts control planes first, then sorts by name.

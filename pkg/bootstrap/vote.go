@@ -15,21 +15,19 @@ import (
 // carries its messages, and shows what it decides.
 type voter struct {
 	*session
-	cas      ClusterCAs
-	fitness  *fitnessWatch
-	absences *absences
-	reached  milestone // as the journal was last told; of the fence alone
+	cas     ClusterCAs
+	fitness *fitnessWatch
+	reached milestone // as the journal was last told; of the fence alone
 }
 
 // start gives the core its state and what this server brings.
 func (v *voter) start(ctx context.Context, work *errgroup.Group, s Settled) {
 	cfg := election.FromSpec(v.cluster.Spec)
 	self := election.Self{Name: s.Node.Name, Address: s.Node.Private, Eligible: s.Eligible}
-	f := newFence(v.board, election.New(cfg, self, s.State))
-	f.save = v.fabric.State.Save
-	f.send = v.send
-	f.note = func(text string) { v.log.Info("fence", "note", text) }
-	f.changed = v.decreeChanged
+	f := newFence(v.board, election.New(cfg, self, s.State), fenceEffects{
+		save: v.fabric.State.Save, send: v.send, changed: v.decreeChanged,
+		note: func(text string) { v.log.Info("fence", "note", text) },
+	})
 	v.fence = f
 	work.Go(func() error { return f.run(ctx) })
 

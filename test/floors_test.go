@@ -29,13 +29,13 @@ var floors = map[string]int{
 	// Pure functions from nouns to nouns, and how programs talk.
 	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/metrics": 1, "pkg/timeline": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
 	"pkg/internal/diskspace": 1,
-	// The flow, the adapters, and the generator. Packages below pkg/bootstrap/internal are parts of the flow.
+	// The agent, the adapters, and the generator. Packages below X/internal are parts of X.
 	"pkg/bootstrap": 2, "cmd/userdata": 2,
 	"pkg/addons": 2, "pkg/announce": 2, "pkg/artifact": 2, "pkg/bake": 2, "pkg/cloudinit": 2, "pkg/directory": 2, "pkg/discovery": 2, "pkg/drive": 2, "pkg/durable": 2, "pkg/events": 2, "pkg/firewall": 2, "pkg/gossip": 2,
 	"pkg/host": 2, "pkg/identity": 2, "pkg/kubeadm": 2, "pkg/loadbalancer": 2, "pkg/metadata": 2, "pkg/network": 2,
 	"pkg/doctor": 2, "pkg/report": 2, "pkg/support": 2, "pkg/restore": 2, "pkg/rpc": 2, "pkg/snapshot": 2,
 	"pkg/systemd": 2, "pkg/tpm": 2, "pkg/upgrade": 2,
-	// The hands given to the flow.
+	// Wires the adapters into the agent.
 	"pkg/machine": 3,
 	// Commands.
 	"cmd/bootstrap": 4,
@@ -82,12 +82,38 @@ func TestFloors(t *testing.T) {
 	}
 }
 
-// owner is the package whose floor a package shares: the flow for its internal packages, else itself.
+// owner is the package whose floor a package shares: X for those below X/internal, else itself.
 func owner(pkg string) string {
-	if strings.HasPrefix(pkg, "pkg/bootstrap/internal/") {
-		return "pkg/bootstrap"
+	if parent, _, ok := strings.Cut(pkg, "/internal/"); ok && parent != "pkg" {
+		return parent
 	}
 	return pkg
+}
+
+// features are the packages of the agent. Each may import only those before it.
+var features = []string{"seam", "session", "drain", "turns", "rollout", "routing", "membership", "formation", "upkeep", "apply", "recovery", "status"}
+
+func TestFeaturesImportInOrder(t *testing.T) {
+	const internal = "pkg/bootstrap/internal/"
+	dirs, err := os.ReadDir("../" + internal)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range dirs {
+		rank := slices.Index(features, dir.Name())
+		if rank < 0 {
+			t.Errorf("%s%s is not listed in test/floors_test.go", internal, dir.Name())
+			continue
+		}
+		if _, err := os.Stat(filepath.Join("..", internal, dir.Name(), "doc.go")); err != nil {
+			t.Errorf("%s does not say what it owns: %v", dir.Name(), err)
+		}
+		for _, imported := range importsOf(t, internal+dir.Name()) {
+			if other, ok := strings.CutPrefix(imported, module+internal); ok && slices.Index(features, other) > rank {
+				t.Errorf("%s imports %s, which comes after it; pass what it needs in its Deps", dir.Name(), other)
+			}
+		}
+	}
 }
 
 func isFree(pkg string) bool {

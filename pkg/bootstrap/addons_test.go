@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -26,7 +27,7 @@ func (f fakeAddons) Run(ctx context.Context, self Self, first bool, report func(
 		return nil
 	}
 	report([]member.AddonStatus{{Name: "cni", State: member.AddonPending, Detail: "waits"}}, errors.New("add-on cni: the mirror is down"))
-	if err := sleep(ctx, time.Minute); err != nil {
+	if err := session.Sleep(ctx, time.Minute); err != nil {
 		return err
 	}
 	report([]member.AddonStatus{{Name: "cni", State: member.AddonApplied}}, nil)
@@ -49,7 +50,7 @@ func TestAddonsAreForControlPlanes(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		status := w.named("cp1").agent().session.board.read()
+		status := w.named("cp1").agent().session.Board.Read()
 		if diff := cmp.Diff([]member.AddonStatus{{Name: "cni", State: member.AddonApplied}}, status.Addons); diff != "" || status.Problem != "" {
 			t.Errorf("status (-want +got)\n%s\nproblem %q", diff, status.Problem)
 		}

@@ -1,19 +1,16 @@
 package bootstrap
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -77,7 +74,7 @@ func TestMemberWithABadName(t *testing.T) {
 func TestMemberWithTwoNetworksRejoins(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		a := w.named("w1").agent()
-		from := agent.Caller{Inst: a.session.self.Inst, HW: a.session.self.HW, Address: netip.MustParseAddr("192.0.2.66")}
+		from := agent.Caller{Inst: a.session.Self.Inst, HW: a.session.Self.HW, Address: netip.MustParseAddr("192.0.2.66")}
 		if m, err := w.named("cp1").server().JoinMaterial(t.Context(), from); err != nil || m.Token == "" {
 			t.Errorf("%+v, %v", m, err)
 		}
@@ -132,28 +129,6 @@ func TestServersInARange(t *testing.T) {
 	})
 }
 
-// refusing is a control plane whose API server refuses its agent, and says when.
-type refusing struct{ Kubernetes }
-
-func (refusing) Joined() bool { return true }
-func (refusing) ApproveJoins(context.Context) error {
-	return fmt.Errorf("x509: certificate has expired or is not yet valid: current time %s is after 1999-12-31T00:00:00Z", time.Now().Format(time.RFC3339))
-}
-
-// An API server may refuse for hours, twice a second.
-func TestRefusedApprovalIsSaidOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		var journal strings.Builder
-		s := newSession(sessionDeps{Log: slog.New(slog.NewTextHandler(&journal, nil)), Now: time.Now, Disk: refusing{}})
-		(&directoryKeeper{session: s, kubernetes: refusing{}}).approveJoins(ctx)
-		if lines := strings.Count(journal.String(), "\n"); lines != 1 {
-			t.Errorf("%d lines in the journal, expected 1", lines)
-		}
-	})
-}
-
 // The cluster was upgraded since the user-data of the last servers were rendered. They say
 // what is wrong, and the control plane among them keeps the turn from nobody.
 func TestOldServersAndAnUpgradedCluster(t *testing.T) {
@@ -161,14 +136,14 @@ func TestOldServersAndAnUpgradedCluster(t *testing.T) {
 		w.cluster.Spec.Kubernetes.Version = "v1.36.3"
 		w.boot("cp1", "cp2", "w1", "w2")
 		w.mu.Lock()
-		w.book.configMaps = map[string]versioned{kubeadmConfig: {version: 1, data: map[string]string{
-			clusterConfiguration: "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.36.8\n"}}}
+		w.book.configMaps = map[string]versioned{session.KubeadmConfigMap: {version: 1, data: map[string]string{
+			session.KubeadmConfigKey: "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.36.8\n"}}}
 		w.mu.Unlock()
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.cluster.Spec.Kubernetes.Version = "v1.35.8"
 		w.boot("cp3")
 		pass(time.Minute)
-		st := w.named("cp3").agent().session.board.read()
+		st := w.named("cp3").agent().session.Board.Read()
 		const want = "this server has Kubernetes v1.35.8, the cluster runs v1.36.8, and a control plane must have the same minor version"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)

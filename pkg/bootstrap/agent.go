@@ -5,11 +5,19 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
-	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // Machine is everything the flow uses of the server it runs on.
@@ -48,57 +56,20 @@ type Machine struct {
 	Connect func(ctx context.Context, self Self, server *Server) (Fabric, error)
 }
 
-// Settled is this server's identity with the state it takes part with.
-type Settled struct {
-	Self
-	State  election.State
-	Origin election.Origin
-	Text   string // for a person, when there is something to say
-	// Evidence names traces of a cluster on the disk.
-	Evidence string
-	// Buried says why nothing on this disk may start, until a reset; a sentence.
-	Buried string
-	Boot   string // the kernel's boot id
-	Stands bool   // GO was confirmed in this boot already
-}
-
-// Self is who this server is to its peers.
-type Self struct {
-	Inst, HW string
-	Node     plan.Node
-	Device   device.Device
-	Eligible bool
-}
-
-// Fabric is what connects this server with the others.
-type Fabric struct {
-	Gossip  Gossip
-	Search  Search
-	Calls   Calls
-	Trust   Trust
-	Keys    MemberKeys
-	State   StateStore
-	Restore RestoreVote
-	// GoStands leaves the mark that the units' checks look for: this GO was
-	// confirmed in this boot.
-	GoStands func(epoch uint64) error
-	Run      func(ctx context.Context) error // serves both ports until ctx ends
-}
-
 // Agent is one run of the agent. Each feature is a package under internal/.
 type Agent struct {
 	Machine
-	session *session
+	session *session.Session
 	server  *Server
 
-	turns      turnsParts
-	rollout    rolloutParts
-	routing    routingParts
-	membership membershipParts
-	formation  formationParts
-	upkeep     upkeepParts
-	recovery   recoveryParts
-	status     statusParts
+	turns      turns.Components
+	rollout    rollout.Components
+	routing    routing.Components
+	membership membership.Components
+	formation  formation.Components
+	upkeep     upkeep.Components
+	recovery   recovery.Components
+	status     status.Components
 }
 
 // New wires the features together for one run.
@@ -107,43 +78,43 @@ func New(m Machine) *Agent {
 		m.Outward = silent{}
 	}
 	k, host := m.Kubernetes, m.Upkeep
-	s := newSession(sessionDeps{
+	s := session.New(session.Deps{
 		Cluster: m.Cluster, Log: m.Log, Now: m.Now, Notify: m.Notify, Tell: m.Outward.Tell,
 		Host: m.Host, Clock: m.Clock, Journal: m.Journal, Directory: m.Directory, Authority: m.Authority, TPM: m.TPM, Disk: k,
 	})
 	a := &Agent{Machine: m, session: s}
 
 	// These two refer to features that are constructed further down.
-	servers := func(ctx context.Context) []member.Status { return a.status.reporter.Servers(ctx) }
-	etcdDiverged := func(ctx context.Context) bool { return a.recovery.repair.differsNow(ctx) }
+	servers := func(ctx context.Context) []member.Status { return a.status.Reporter.Servers(ctx) }
+	etcdDiverged := func(ctx context.Context) bool { return a.recovery.Repair.Diverged(ctx) }
 
-	a.turns = newTurns(s, turnsDeps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
-	a.rollout = newRollout(s, rolloutDeps{
-		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.gate, Servers: servers,
+	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
+	a.rollout = rollout.New(s, rollout.Deps{
+		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
 	})
-	a.routing = newRouting(s, routingDeps{
+	a.routing = routing.New(s, routing.Deps{
 		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Health: m.Health, Journal: m.Journal,
 		Pods: k, Services: k, Assigner: m.Assigner, Servers: servers, EtcdDiverged: etcdDiverged,
 	})
-	a.membership = newMembership(s, membershipDeps{
+	a.membership = membership.New(s, membership.Deps{
 		Journal: m.Journal, TPM: m.TPM, Etcd: k, Nodes: k, Join: k, Kubeadm: k,
-		Addresses: a.routing.elasticIPs, Spec: a.rollout.known, Upkeep: a.turns.server,
+		Addresses: a.routing.ElasticIPs, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 	})
-	a.formation = newFormation(s, formationDeps{Journal: m.Journal, CAs: k, Kubeadm: k, Etcd: k, Version: a.rollout.version.fit, Servers: servers})
-	a.upkeep = newUpkeep(s, upkeepDeps{
+	a.formation = formation.New(s, formation.Deps{Journal: m.Journal, CAs: k, Kubeadm: k, Etcd: k, Version: a.rollout.Version.Install, Servers: servers})
+	a.upkeep = upkeep.New(s, upkeep.Deps{
 		Host: host, Certificates: m.Certificates, CAs: k, Names: k, Encryption: m.Encryption, Revisions: m.Revisions, Health: k,
-		Turns: a.turns, Servers: servers, SuspendIPs: a.routing.elasticIPs.standAside, AgentOnTrial: a.rollout.agent.onTrial,
+		Turns: a.turns, Servers: servers, SuspendIPs: a.routing.ElasticIPs.Suspend, AgentOnTrial: a.rollout.Agent.OnTrial,
 	})
-	applier := newApplier(s, applyDeps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.known, Servers: servers})
-	a.recovery = newRecovery(s, recoveryDeps{
+	applier := apply.New(s, apply.Deps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.Spec, Servers: servers})
+	a.recovery = recovery.New(s, recovery.Deps{
 		Restorer: host.Restorer, Etcd: host.Etcd, Journal: m.Journal, Encryption: m.Encryption, Revisions: m.Revisions,
-		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.version.fit,
+		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install,
 	})
-	a.status = newStatus(s, statusDeps{
+	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
-		Speaker: a.routing.announcer, Roles: a.membership.roles, Spec: a.rollout.known, Upkeep: a.turns.server,
-		JoinPolicy: a.membership.policy.status, RestoreProblem: a.recovery.roster.lastProblem,
-		Removed: a.membership.leaver.isRemoved, Expired: a.upkeep.certificates.ended,
+		Speaker: a.routing.Announcer, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
+		JoinPolicy: a.membership.Policy.Status, RestoreProblem: a.recovery.Roster.Problem,
+		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired,
 	})
 	a.server = newServer(a, applier)
 	return a

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/services"
@@ -19,7 +20,7 @@ type fakeAssigner struct{}
 func (fakeAssigner) Run(ctx context.Context, _ Self, report func(member.AssigningStatus)) {
 	for _, problem := range []string{"", "no API", "no API"} {
 		report(member.AssigningStatus{Waiting: 1, Problem: problem})
-		if sleep(ctx, time.Minute) != nil {
+		if session.Sleep(ctx, time.Minute) != nil {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -63,7 +64,7 @@ func (f fakeDirectory) Stop(context.Context) error {
 }
 
 func (f fakeDirectory) Start(ctx context.Context, run DirectoryRun) error {
-	if err := sleep(ctx, 100*time.Millisecond); err != nil {
+	if err := session.Sleep(ctx, 100*time.Millisecond); err != nil {
 		return err
 	}
 	w := f.s.world
@@ -302,7 +303,7 @@ func (f fakeAuthority) Lease(ctx context.Context) (plan.Lease, bool, error) {
 
 // WriteLease takes as long as a call does, so that two may be on their way at once.
 func (f fakeAuthority) WriteLease(ctx context.Context, l plan.Lease) (bool, error) {
-	if err := errors.Join(f.s.Healthy(ctx), sleep(ctx, time.Millisecond)); err != nil {
+	if err := errors.Join(f.s.Healthy(ctx), session.Sleep(ctx, time.Millisecond)); err != nil {
 		return false, err
 	}
 	w := f.s.world

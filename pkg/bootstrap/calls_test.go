@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -16,7 +18,7 @@ type fakeCalls struct {
 }
 
 func (c fakeCalls) to(ctx context.Context, p agent.Peer) (*Server, agent.Caller, error) {
-	if err := sleep(ctx, c.w.turns.latency()); err != nil {
+	if err := session.Sleep(ctx, c.w.turns.latency()); err != nil {
 		return nil, agent.Caller{}, err
 	}
 	c.w.mu.Lock()
@@ -35,7 +37,7 @@ func (c fakeCalls) Fence(ctx context.Context, p agent.Peer, m []byte) ([][]byte,
 		return nil, agent.Caller{}, err
 	}
 	replies, err := server.Fence(ctx, from, m)
-	peer := &server.statusHandler.(*statusServer).self
+	peer := &server.statusHandler.(*status.Reporter).Self
 	return replies, agent.Caller{Inst: peer.Inst, HW: peer.HW}, err
 }
 func (c fakeCalls) Enrol(ctx context.Context, p agent.Peer, r agent.EnrolRequest) (agent.Enrolment, error) {

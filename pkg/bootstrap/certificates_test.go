@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -268,7 +269,7 @@ func TestEndedCertificateIsTheReason(t *testing.T) {
 func TestNewNamesGetIntoCertificates(t *testing.T) {
 	inWorld(t, 3, 0, func(t *testing.T, w *world) {
 		const one, three = "expect: 1, controlPlanes: 1", "expect: 3, controlPlanes: 3"
-		w.cluster, _ = parseSpec("three", strings.Replace(growing, one, three, 1))
+		w.cluster, _ = rollout.ParseSpec("three", strings.Replace(growing, one, three, 1))
 		for _, s := range w.servers {
 			s.state, _, _ = election.Settle(nil, election.FromSpec(w.cluster.Spec), s.state.Hardware, s.inst)
 		}

@@ -63,7 +63,7 @@ func TestWrongClockDoesNotJoin(t *testing.T) {
 			w.boot("cp1", "cp2", "cp3", "w1")
 			others := slices.DeleteFunc([]string{"cp1", "cp2", "cp3", "w1"}, func(name string) bool { return name == late })
 			w.formed(10*time.Minute, others...)
-			st := s.agent().session.board.read()
+			st := s.agent().session.Board.Read()
 			if !strings.Contains(st.Waiting, "this server's clock to be right") || !strings.Contains(st.Problem, "this clock differs by 1h0m0s from the median of") {
 				t.Errorf("%s: phase %s waits for %q, problem %q", late, st.Phase, st.Waiting, st.Problem)
 			}

@@ -10,6 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
@@ -93,8 +97,8 @@ func (w *world) powerOn(s *testServer) {
 	w.start(s, s.follows(spec))
 	go func() {
 		err := s.agent().Run(ctx, w.watchStatus)
-		for (errors.Is(err, errSuperseded) || errors.Is(err, errLeft) || errors.Is(err, errRevised)) && ctx.Err() == nil { // as systemd does
-			if errors.Is(err, errLeft) {
+		for (errors.Is(err, formation.ErrSuperseded) || errors.Is(err, membership.ErrLeft) || errors.Is(err, rollout.ErrRevised)) && ctx.Err() == nil { // as systemd does
+			if errors.Is(err, membership.ErrLeft) {
 				w.mu.Lock()
 				s.running, s.flags = false, Flags{}
 				w.mu.Unlock()
@@ -159,7 +163,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 // a person does.
 func (w *world) watchStatus(ctx context.Context, s *Server) error {
 	// Ever less often: all asking all is most of what these tests cost.
-	for pause := 500 * time.Millisecond; sleep(ctx, max(w.watchEvery, pause)) == nil; pause += pause / 4 {
+	for pause := 500 * time.Millisecond; session.Sleep(ctx, max(w.watchEvery, pause)) == nil; pause += pause / 4 {
 		s.Servers(ctx)
 		if err := s.Alive(); err != nil {
 			return err
@@ -197,7 +201,7 @@ func (w *world) formed(limit time.Duration, names ...string) {
 	for {
 		var waiting []string
 		for _, name := range names {
-			if s := w.named(name); s.agent() == nil || s.agent().session.board.read().Phase != member.Ready {
+			if s := w.named(name); s.agent() == nil || s.agent().session.Board.Read().Phase != member.Ready {
 				waiting = append(waiting, name)
 			}
 		}
@@ -207,7 +211,7 @@ func (w *world) formed(limit time.Duration, names ...string) {
 		}
 		if time.Now().After(deadline) {
 			for _, name := range names {
-				st := w.named(name).agent().session.board.read()
+				st := w.named(name).agent().session.Board.Read()
 				w.t.Logf("%s: %s waits for %q problem %q", name, st.Phase, st.Waiting, st.Problem)
 			}
 			w.t.Fatalf("after %s still waiting: %v", limit, waiting)

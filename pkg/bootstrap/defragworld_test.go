@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -46,5 +47,5 @@ func (d *fakeDatabase) Defragment(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return sleep(ctx, defragTakes)
+	return session.Sleep(ctx, defragTakes)
 }

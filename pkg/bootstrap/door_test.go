@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
@@ -90,7 +92,7 @@ func (w *world) awaitKnock(s *testServer, why string) {
 	w.t.Helper()
 	w.awaitProblem(s.name, why)
 	fingerprint := member.Fingerprint(s.key)
-	if st := s.agent().session.board.read(); !strings.Contains(st.Problem, "waits for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
+	if st := s.agent().session.Board.Read(); !strings.Contains(st.Problem, "waits for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
 		w.t.Errorf("%s (enrolled: %v) waits for %q, problem %q", s.name, s.Enrolled(), st.Waiting, st.Problem)
 	}
 	for _, k := range w.status(w.inits[0]).Door.Knocks {
@@ -204,7 +206,7 @@ func TestReinstalledBehindTheDoor(t *testing.T) {
 			}
 			behindDoor(t, 3, 1, before, func(t *testing.T, w *world, on []string) {
 				name := on[slices.IndexFunc(on, func(n string) bool { return strings.HasPrefix(n, c.name) && n != w.inits[0] })]
-				pass(keysEvery)
+				pass(membership.KeySyncInterval)
 				w.powerOff(name)
 				w.reborn(name)
 				s := w.named(name)
@@ -267,10 +269,10 @@ func TestKnocksCostNothing(t *testing.T) {
 			}
 		}
 		knocks := w.status("cp1").Door.Knocks
-		if reads := w.book.reads - before; reads > 1 || len(w.bound) != 1 || len(knocks) != mostKnocks || strings.Contains(knocks[0].Name, "\x1b") {
+		if reads := w.book.reads - before; reads > 1 || len(w.bound) != 1 || len(knocks) != membership.MaxJoinRequests || strings.Contains(knocks[0].Name, "\x1b") {
 			t.Errorf("%d reads, %d keys, %d knocks, the first %q", reads, len(w.bound), len(knocks), knocks[0].Name)
 		}
-		if pass(2 * askedLately); len(w.status("cp1").Door.Knocks) > 0 {
+		if pass(2 * membership.RequestTTL); len(w.status("cp1").Door.Knocks) > 0 {
 			t.Error("those that have gone are still listed")
 		}
 	})
@@ -280,7 +282,7 @@ func TestKnocksCostNothing(t *testing.T) {
 func TestWhatTheSecretStillOpens(t *testing.T) {
 	behindDoor(t, 1, 1, nil, func(t *testing.T, w *world, _ []string) {
 		cp1, w1 := w.named("cp1"), w.named("w1")
-		if st := cp1.server().StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().session.board.read().Decree {
+		if st := cp1.server().StatusForAnybody(t.Context()); st.Health != nil || st.Door.By != "" || st.Decree != cp1.agent().session.Board.Read().Decree {
 			t.Errorf("status for anybody: %+v", st)
 		}
 		if _, err := cp1.server().Supersede(t.Context(), false, election.Supersede{}, ""); !errors.Is(err, agent.ErrRefused) {
@@ -289,7 +291,7 @@ func TestWhatTheSecretStillOpens(t *testing.T) {
 		if _, err := cp1.server().Keys(t.Context(), agent.Caller{Inst: w1.inst, Key: "another"}, agent.KeysRequest{}); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("the keys for a member's name with another key: %v", err)
 		}
-		sender, m := fenceQuestion(election.Message{Kind: election.MsgTell, Name: "cp1"})
+		sender, m := formation.FenceQuestion(election.Message{Kind: election.MsgTell, Name: "cp1"})
 		if sender.Inst == w1.inst || m.Kind != election.MsgAsk || m.Name != "" {
 			t.Errorf("the fence hears %+v of %+v", m, sender)
 		}
@@ -307,7 +309,7 @@ func TestRotateAgentCA(t *testing.T) {
 		}
 		w.boot("cp3")
 		w.formed(2*time.Minute, "cp3")
-		if _, err := w.named("w1").server().RotateAgentCA(t.Context(), true); !errors.Is(err, errOnWorker) {
+		if _, err := w.named("w1").server().RotateAgentCA(t.Context(), true); !errors.Is(err, membership.ErrOnWorker) {
 			t.Errorf("on a worker: %v", err)
 		}
 		for _, want := range []error{nil, agent.ErrRefused} {
@@ -319,7 +321,7 @@ func TestRotateAgentCA(t *testing.T) {
 		if _, err := server.Replace(t.Context(), true, "w2"); err != nil {
 			t.Fatal(err)
 		}
-		if pass(keysEvery + viewAge); w.named("w1").keys.refuses() != 1 {
+		if pass(membership.KeySyncInterval + membership.MaxViewAge); w.named("w1").keys.refuses() != 1 {
 			t.Error("the worker has not heard that w2 was removed")
 		}
 	})

@@ -10,6 +10,11 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -48,7 +53,7 @@ func TestUpgradeDrainTimesOut(t *testing.T) {
 		w.setPods("w2", heldPod, cachePod, operatorPod)
 		w.file.Spec.Upkeep.Drain = cluster.Drain{Timeout: time.Minute, RetryAfter: 3 * time.Minute}
 		w.file.Spec.Kubernetes.Version, w.file.Programs = "v1.37.1", pinsOf("v1.37.1")
-		spec, err := specOf(0, w.file)
+		spec, err := rollout.SpecOf(0, w.file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +63,7 @@ func TestUpgradeDrainTimesOut(t *testing.T) {
 		}
 		w.order("v1.37.1")
 		w.until(20*time.Minute, "the drain to time out", func() error {
-			if s := w.named("w2").agent().session.board.read(); s.Drain.RetryAt.IsZero() {
+			if s := w.named("w2").agent().session.Board.Read(); s.Drain.RetryAt.IsZero() {
 				return fmt.Errorf("%+v", s.Upkeep)
 			}
 			return nil
@@ -121,18 +126,18 @@ func (c *drainCalls) Leave(ctx context.Context, p agent.Peer, r agent.LeaveReque
 }
 
 // drainerOfW1 returns a drainer for w1 that the test steps itself.
-func (w *world) drainerOfW1(policy cluster.Drain) (*drainer, *drainCalls) {
+func (w *world) drainerOfW1(policy cluster.Drain) (*drain.Drainer, *drainCalls) {
 	running := w.named("w1").agent().session
-	calls := &drainCalls{fakeCalls: running.fabric.Calls.(fakeCalls)}
-	s := &session{cluster: running.cluster, log: running.log, now: running.now, board: running.board, self: running.self, fabric: running.fabric, fence: running.fence}
-	s.cluster.Spec.Upkeep.Drain, s.fabric.Calls = policy, calls
-	return newDrainer(s, newTurns(s, turnsDeps{}).server), calls
+	calls := &drainCalls{fakeCalls: running.Fabric.Calls.(fakeCalls)}
+	s := &session.Session{Cluster: running.Cluster, Log: running.Log, Now: running.Now, Board: running.Board, Self: running.Self, Fabric: running.Fabric, Fence: running.Fence}
+	s.Cluster.Spec.Upkeep.Drain, s.Fabric.Calls = policy, calls
+	return drain.New(s, turns.New(s, turns.Deps{}).Service), calls
 }
 
 // stepFor steps a drain until it ends, or for a time.
-func stepFor(t *testing.T, d *drainer, limit time.Duration) (state drainState, err error) {
-	for end := time.Now().Add(limit); state == drainPending && time.Now().Before(end); pass(upkeepBusy) {
-		state, err = d.step(t.Context(), member.TaskReboot)
+func stepFor(t *testing.T, d *drain.Drainer, limit time.Duration) (state drain.State, err error) {
+	for end := time.Now().Add(limit); state == drain.Pending && time.Now().Before(end); pass(upkeep.BusyInterval) {
+		state, err = d.Step(t.Context(), member.TaskReboot)
 	}
 	return state, err
 }
@@ -148,23 +153,23 @@ func TestDrainPolicies(t *testing.T) {
 			policy     cluster.Drain
 			earlier    bool
 			pods       pods
-			state      drainState
+			state      drain.State
 			left, says string
 			events     []string
 		}{
-			{name: "a replacement is left alone", pods: pods{operatorPod, cachePod}, state: drainDone, left: "o+",
+			{name: "a replacement is left alone", pods: pods{operatorPod, cachePod}, state: drain.Done, left: "o+",
 				events: []string{"drain deletes pods or their data permanently: shop/cache (emptyDir data)"}},
-			{name: "finalizer", pods: pods{stuckPod}, state: drainGaveUp, left: "s", says: " UTC (finalizers: example.net/keep)",
+			{name: "finalizer", pods: pods{stuckPod}, state: drain.TimedOut, left: "s", says: " UTC (finalizers: example.net/keep)",
 				events: []string{"drain timed out, retrying at 2000-01-01 01:"}},
-			{name: "wait", policy: cluster.Drain{OnTimeout: cluster.DrainWait}, pods: pods{heldPod}, state: drainPending, left: "h", says: "budget web",
+			{name: "wait", policy: cluster.Drain{OnTimeout: cluster.DrainWait}, pods: pods{heldPod}, state: drain.Pending, left: "h", says: "budget web",
 				events: []string{"drain is blocked: shop/held: the disruption budget web"}},
-			{name: "proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{heldPod}, state: drainDone, left: "h",
+			{name: "proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{heldPod}, state: drain.Done, left: "h",
 				events: []string{"drain timed out after 1m0s, proceeding with pods left: shop/held"}},
 			{name: "protection outranks proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{operatorPod, protected},
-				state: drainGaveUp, left: "o c", says: "shop/cache: protected by its annotation", events: []string{"drain timed out, retrying"}},
-			{name: "earlier control plane", earlier: true, pods: pods{cachePod}, state: drainDone},
+				state: drain.TimedOut, left: "o c", says: "shop/cache: protected by its annotation", events: []string{"drain timed out, retrying"}},
+			{name: "earlier control plane", earlier: true, pods: pods{cachePod}, state: drain.Done},
 			{name: "earlier control plane, protection", earlier: true, policy: cluster.Drain{EmptyDir: cluster.DrainProtect, OnTimeout: cluster.DrainProceed},
-				pods: pods{cachePod}, state: drainGaveUp, left: "c", says: "would evict protected pods", events: []string{"drain timed out, retrying"}},
+				pods: pods{cachePod}, state: drain.TimedOut, left: "c", says: "would evict protected pods", events: []string{"drain timed out, retrying"}},
 		} {
 			c.policy.Timeout = time.Minute
 			d, calls := w.drainerOfW1(c.policy)
@@ -177,10 +182,10 @@ func TestDrainPolicies(t *testing.T) {
 			if !slices.EqualFunc(calls.events, c.events, strings.HasPrefix) {
 				t.Errorf("%s: events %q, expected %q", c.name, calls.events, c.events)
 			}
-			if got := w.status("w1").Drain; got.Since.IsZero() != (state == drainDone) || d.retryAt().IsZero() == (state == drainGaveUp) {
-				t.Errorf("%s: status %+v, retry at %s", c.name, got, d.retryAt())
+			if got := w.status("w1").Drain; got.Since.IsZero() != (state == drain.Done) || d.RetryAt().IsZero() == (state == drain.TimedOut) {
+				t.Errorf("%s: status %+v, retry at %s", c.name, got, d.RetryAt())
 			}
-			if d.forget(); w.status("w1").Drain != (member.DrainStatus{}) || d.backoff() != nil {
+			if d.Forget(); w.status("w1").Drain != (member.DrainStatus{}) || d.Backoff() != nil {
 				t.Errorf("%s: still reported after forget", c.name)
 			}
 		}
@@ -194,7 +199,7 @@ func TestDrainAttempts(t *testing.T) {
 		w.setPods("w1", heldPod)
 		stepFor(t, d, time.Hour)
 		since := w.status("w1").Drain.Since
-		d.reset()
+		d.Reset()
 		pass(time.Minute)
 		w.setPods("w1", heldPod, cachePod)
 		stepFor(t, d, 30*time.Second)
@@ -203,12 +208,12 @@ func TestDrainAttempts(t *testing.T) {
 		}
 		w.setPods("w1", operatorPod)
 		for range 2 {
-			if state, err := stepFor(t, d, 20*time.Second); state != drainDone || w.podUIDs("w1") != "o" {
+			if state, err := stepFor(t, d, 20*time.Second); state != drain.Done || w.podUIDs("w1") != "o" {
 				t.Fatalf("state %d, pods %q, %v", state, w.podUIDs("w1"), err)
 			}
 		}
-		pass(cordonSeenAfter) // the fake's status never shows upkeep's cordon, as after kubectl uncordon
-		if state, err := stepFor(t, d, 20*time.Second); state != drainDone || w.podUIDs("w1") != "o+" {
+		pass(drain.CordonLag) // the fake's status never shows upkeep's cordon, as after kubectl uncordon
+		if state, err := stepFor(t, d, 20*time.Second); state != drain.Done || w.podUIDs("w1") != "o+" {
 			t.Errorf("an uncordoned node is not drained again: state %d, pods %q, %v", state, w.podUIDs("w1"), err)
 		}
 	})
@@ -232,11 +237,11 @@ func TestLeaveListsOnce(t *testing.T) {
 		order(true, OrderDrain, "o++ h")
 
 		d, calls := w.drainerOfW1(cluster.Drain{})
-		l := newMembership(d.session, membershipDeps{}).leaver
+		l := membership.New(d.Session, membership.Deps{}).Leaver
 		calls.earlier = true
 		w.setPods("w1", cachePod)
 		for _, want := range []string{"[shop/cache: terminating]", "[]"} {
-			if left, err := l.drainRound(t.Context()); err != nil || fmt.Sprint(left) != want {
+			if left, err := l.DrainRound(t.Context()); err != nil || fmt.Sprint(left) != want {
 				t.Errorf("with an earlier control plane: %q, %v; expected %s", left, err, want)
 			}
 		}
@@ -248,7 +253,7 @@ func TestProtectionIsEnforced(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.setPods("w1", cachePod)
 		w.file.Spec.Upkeep = cluster.Upkeep{Reboots: cluster.RebootsRequired, Drain: cluster.Drain{EmptyDir: cluster.DrainProtect}}
-		spec, err := specOf(0, w.file)
+		spec, err := rollout.SpecOf(0, w.file)
 		if err != nil {
 			t.Fatal(err)
 		}

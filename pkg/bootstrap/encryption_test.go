@@ -96,7 +96,7 @@ func TestControlPlanesGetTheKeysOfSecrets(t *testing.T) {
 			t.Errorf("after it was reinstalled the key is %s, before %s", now, first)
 		}
 		// Nobody but control planes gets it.
-		worker := w.named("w1").agent().session.self
+		worker := w.named("w1").agent().session.Self
 		reply, err := w.named("cp1").server().Encryption(t.Context(), agent.Caller{Inst: worker.Inst, HW: worker.HW}, agent.EncryptionRequest{PublicKey: []byte("w1")})
 		if !errors.Is(err, agent.ErrRefused) || len(reply.Sealed) > 0 {
 			t.Errorf("a worker got %+v, %v", reply, err)
@@ -124,7 +124,7 @@ func TestAgentThatDoesNotKnowKeysOfSecrets(t *testing.T) {
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.boot("cp3")
 		pass(5 * time.Minute)
-		st := w.named("cp3").agent().session.board.read()
+		st := w.named("cp3").agent().session.Board.Read()
 		const want = "this cluster encrypts Secrets, and the agent of cp3 is of an earlier release"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)
@@ -214,8 +214,8 @@ func TestRotationWaitsForOwnTurn(t *testing.T) {
 		w.book.vault.encrypts = true
 		w.form()
 		server := w.named("cp1").server()
-		directory := w.named("cp1").agent().session.directory
-		turn, err := directory.takeTurn(t.Context(), "certificates")
+		directory := w.named("cp1").agent().session.Directory
+		turn, err := directory.AcquireTurn(t.Context(), "certificates")
 		if err != nil || !turn.Granted {
 			t.Fatalf("%+v, %v", turn, err)
 		}
@@ -223,7 +223,7 @@ func TestRotationWaitsForOwnTurn(t *testing.T) {
 		if err != nil || r.Step != "" || !strings.HasPrefix(r.State, "It is the turn of cp1,") || w.holder == "" {
 			t.Errorf("%+v, %v; the turn has %q", r, err, w.holder)
 		}
-		directory.giveBack(t.Context(), turn)
+		directory.ReleaseTurn(t.Context(), turn)
 		if _, err := w.rotateKeys(t, true, "cp1"); err != nil {
 			t.Error(err)
 		}

@@ -46,8 +46,8 @@ func TestEnrolmentWaitsForTheDirectory(t *testing.T) {
 		w.named("cp1").directoryFails = true
 		w.boot("cp1", "w1")
 		pass(time.Minute)
-		if s := w.named("w1"); s.Enrolled() || !strings.Contains(s.agent().session.board.read().Problem, "the directory of this server does not answer") {
-			t.Errorf("enrolled %v with no directory, problem %q", s.Enrolled(), s.agent().session.board.read().Problem)
+		if s := w.named("w1"); s.Enrolled() || !strings.Contains(s.agent().session.Board.Read().Problem, "the directory of this server does not answer") {
+			t.Errorf("enrolled %v with no directory, problem %q", s.Enrolled(), s.agent().session.Board.Read().Problem)
 		}
 		w.mu.Lock()
 		w.named("cp1").directoryFails = false

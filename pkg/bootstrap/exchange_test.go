@@ -148,7 +148,7 @@ func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 		defer w.shutdown()
 		w.pin(func(p *shelf) { p.pinned, p.fetchFail = "new", 2 })
 		pass(15 * time.Second)
-		if got := w.named("cp1").agent().session.board.read().Agent; got.State != member.AgentWaits || !strings.HasPrefix(got.Detail, "waits for w1, which ") {
+		if got := w.named("cp1").agent().session.Board.Read().Agent; got.State != member.AgentWaits || !strings.HasPrefix(got.Detail, "waits for w1, which ") {
 			t.Errorf("cp1 says %+v", got)
 		}
 		pass(5 * time.Minute)

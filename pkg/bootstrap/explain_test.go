@@ -1,15 +1,11 @@
 package bootstrap
 
 import (
-	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-	"unicode/utf8"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
@@ -19,7 +15,7 @@ import (
 // says fails unless a server waits in a phase, with a sentence that holds text.
 func (w *world) says(name string, phase member.Phase, text string) {
 	w.t.Helper()
-	st := w.named(name).agent().session.board.read()
+	st := w.named(name).agent().session.Board.Read()
 	if st.Phase != phase || !strings.Contains(st.Waiting, text) {
 		w.t.Errorf("%s: phase %s waits for %q, problem %q; expected phase %s and %q", name, st.Phase, st.Waiting, st.Problem, phase, text)
 	}
@@ -33,12 +29,12 @@ func TestPreparationLeavesTheRollCallAlone(t *testing.T) {
 		w.boot("cp1")
 		pass(500 * time.Millisecond)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
-		if st := w.named("cp1").agent().session.board.read(); !strings.Contains(st.Problem, "swap is on") {
+		if st := w.named("cp1").agent().session.Board.Read(); !strings.Contains(st.Problem, "swap is on") {
 			t.Errorf("problem %q, expected the one of host preparation", st.Problem)
 		}
 		pass(time.Minute)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
-		if st := w.named("cp1").agent().session.board.read(); st.Problem != "" {
+		if st := w.named("cp1").agent().session.Board.Read(); st.Problem != "" {
 			t.Errorf("problem %q after host preparation went well", st.Problem)
 		}
 	})
@@ -51,11 +47,11 @@ func TestIdentityAndPortsAreTriedAgain(t *testing.T) {
 		cp1.settleFails, cp1.connectFails = 2, 2
 		w.boot("cp1")
 		pass(100 * time.Millisecond)
-		if st := cp1.agent().session.board.read(); st.Phase != member.Identity || !strings.Contains(st.Problem, "the disk says no") {
+		if st := cp1.agent().session.Board.Read(); st.Phase != member.Identity || !strings.Contains(st.Problem, "the disk says no") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
 		pass(600 * time.Millisecond)
-		if st := cp1.agent().session.board.read(); st.Phase != member.RollCall || !strings.Contains(st.Problem, "not on this server yet") {
+		if st := cp1.agent().session.Board.Read(); st.Phase != member.RollCall || !strings.Contains(st.Problem, "not on this server yet") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
 		w.formed(time.Minute, "cp1")
@@ -125,34 +121,6 @@ func TestMissingIsInStatus(t *testing.T) {
 	})
 }
 
-// The journal has one line for each decision, and one when enough votes are here.
-func TestDecreeIsInTheJournal(t *testing.T) {
-	var out strings.Builder
-	v := &voter{session: newSession(sessionDeps{Log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
-		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return a
-		}})), Now: time.Now})}
-	cp1 := election.Leader{Name: "cp1"}
-	for _, d := range []election.Decree{
-		{Phase: election.PhaseForming, Votes: 1}, {Phase: election.PhaseForming, Votes: 3}, {Phase: election.PhaseForming, Votes: 4},
-		{Phase: election.PhaseLeader, Votes: 4, Leader: cp1}, {Phase: election.PhaseGo, Votes: 4, Leader: cp1}, {Phase: election.PhaseGo, Votes: 3, Leader: cp1},
-	} {
-		d.Quorum, d.Expect = 4, 5
-		v.logDecree(d)
-	}
-	want := `level=INFO msg=decree phase=forming epoch=0 leader="" votes=1 quorum=4 expect=5
-level=INFO msg=decree phase=forming epoch=0 leader="" votes=4 quorum=4 expect=5
-level=INFO msg=decree phase=leader epoch=0 leader=cp1 votes=4 quorum=4 expect=5
-level=INFO msg=decree phase=go epoch=0 leader=cp1 votes=4 quorum=4 expect=5
-`
-	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Error(diff)
-	}
-}
-
 // What is odd about a server's beginning is in its status, beside what it waits
 // for, until it is ready.
 func TestOriginIsInStatus(t *testing.T) {
@@ -185,7 +153,7 @@ func TestTracesAreInStatus(t *testing.T) {
 			"to use it in this cluster, reinstall it")
 		w.boot("cp3", "w1")
 		pass(10 * time.Second)
-		if d := w.named("cp2").agent().session.fence.read(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
+		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
 			t.Errorf("without cp1: %+v", d)
 		}
 	})
@@ -260,7 +228,7 @@ func (w *world) go3() (leader string) {
 		w.boot(name)
 	}
 	pass(10 * time.Second)
-	d := w.named("cp1").agent().session.fence.read()
+	d := w.named("cp1").agent().session.Fence.Decree()
 	if d.Phase != election.PhaseGo {
 		w.t.Fatalf("after 10 s the phase is %s", d.Phase)
 	}
@@ -297,7 +265,7 @@ func TestReturnedHolderWaitsForConfirmation(t *testing.T) {
 			w.boot(leader)
 			pass(time.Minute)
 			w.says(leader, member.Initialising, "it continues once 2 of 3 servers confirm the election, 1 have so far")
-			if st := holder.agent().session.board.read(); st.Problem != "" {
+			if st := holder.agent().session.Board.Read(); st.Problem != "" {
 				t.Errorf("done %t: it starts nothing, and has the problem %q", done, st.Problem)
 			}
 			if inits, _ := w.ledger(); holder.resumed > 0 || len(inits) > 0 {
@@ -323,8 +291,8 @@ func TestClockIsBelievedAfterAMinute(t *testing.T) {
 		pass(50 * time.Second)
 		w.boot("cp2")
 		pass(20 * time.Second)
-		if d := w.named("cp1").agent().session.fence.read(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
-			st := w.named("cp1").agent().session.board.read()
+		if d := w.named("cp1").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
+			st := w.named("cp1").agent().session.Board.Read()
 			t.Errorf("70 s after cp1 was ready: %s, waits for %q", d.Phase, st.Waiting)
 		}
 	})
@@ -343,15 +311,4 @@ func TestReadyIsNotForEver(t *testing.T) {
 		w.mu.Unlock()
 		w.formed(10*time.Second, "cp1")
 	})
-}
-
-// What a row can hold of a long sentence is in the row.
-func TestLongDetailIsCut(t *testing.T) {
-	long := strings.Repeat("ä", 2000)
-	if got := cut(long); len(got) > 1024 || !strings.HasPrefix(long, strings.TrimSuffix(got, "…")) || !utf8.ValidString(got) {
-		t.Errorf("%d bytes: %q", len(got), got)
-	}
-	if got := cut("short"); got != "short" {
-		t.Errorf("%q", got)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -33,8 +34,8 @@ func (w *world) answering(limit time.Duration, generation uint64, names ...strin
 	w.t.Helper()
 	w.until(limit, fmt.Sprintf("generation %d on %v", generation, names), func() error {
 		for _, name := range names {
-			if a := w.named(name).agent(); !a.session.directory.answers.Load() || a.session.directory.running.Load() != generation {
-				return fmt.Errorf("%s runs generation %d, answering: %t", name, a.session.directory.running.Load(), a.session.directory.answers.Load())
+			if a := w.named(name).agent(); !a.session.Directory.Available.Load() || a.session.Directory.Running.Load() != generation {
+				return fmt.Errorf("%s runs generation %d, answering: %t", name, a.session.Directory.Running.Load(), a.session.Directory.Available.Load())
 			}
 		}
 		return nil
@@ -102,16 +103,16 @@ func lostDirectoryIsMadeAgain(t *testing.T, controlPlanes, workers int) {
 	lost := time.Now()
 	w.loseDirectory()
 	w.named("cp1").skew.Store(int64(48 * time.Hour)) // a clock that is set hurries nobody
-	w.until(time.Minute+probeDirectoryEvery, "status to say that the directory does not answer", func() error {
+	w.until(time.Minute+membership.DirectoryProbeInterval, "status to say that the directory does not answer", func() error {
 		for _, name := range planes {
-			if text := w.named(name).agent().session.directory.problem(); !strings.Contains(text, "counts as lost once the Lease") {
+			if text := w.named(name).agent().session.Directory.Problem(); !strings.Contains(text, "counts as lost once the Lease") {
 				return fmt.Errorf("%s says %v", name, text)
 			}
 		}
 		return nil
 	})
 	w.until(4*time.Minute, "status to say that it is lost", func() error {
-		if text := w.named("cp1").agent().session.directory.problem(); !strings.Contains(text, "the directory is lost: ") {
+		if text := w.named("cp1").agent().session.Directory.Problem(); !strings.Contains(text, "the directory is lost: ") {
 			return fmt.Errorf("%v", text)
 		}
 		return nil
@@ -143,7 +144,7 @@ func lostDirectoryIsMadeAgain(t *testing.T, controlPlanes, workers int) {
 	w.named(late).state.Inst, w.named(late).state.Hardware.HW = w.named(late).inst, fmt.Sprintf("%032x", 900)
 	w.boot(late)
 	w.formed(5*time.Minute, late)
-	if role := w.named(late).agent().session.board.read().Role; role != member.Worker {
+	if role := w.named(late).agent().session.Board.Read().Role; role != member.Worker {
 		t.Errorf("the late server is a %s, expected a worker: all places are taken", role)
 	}
 }
@@ -278,7 +279,7 @@ func TestRemovedServerTakesNoGeneration(t *testing.T) {
 		w.powerOff("cp1")
 		w.loseDirectory()
 		w.until(10*time.Minute, "status to say why", func() error {
-			if text := gone.agent().session.directory.problem(); !strings.Contains(text, "was removed from the cluster") {
+			if text := gone.agent().session.Directory.Problem(); !strings.Contains(text, "was removed from the cluster") {
 				return fmt.Errorf("%v", text)
 			}
 			return nil
@@ -375,7 +376,7 @@ func TestJoinInFlightSurvivesTheLoss(t *testing.T) {
 		w.mu.Unlock()
 		w.formed(15*time.Minute, "cp1", "cp2", "w1")
 		w.answering(2*time.Minute, 1, "cp1", "cp2")
-		if role := w.named(waiting).agent().session.board.read().Role; role != member.ControlPlane {
+		if role := w.named(waiting).agent().session.Board.Read().Role; role != member.ControlPlane {
 			t.Errorf("%s is a %s, expected a control plane as before", waiting, role)
 		}
 	})

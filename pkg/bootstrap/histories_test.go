@@ -8,31 +8,8 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
-	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 )
-
-func TestTwoHistories(t *testing.T) {
-	spec := func(revision uint64, text string) member.Spec { return member.Spec{Revision: revision, Text: text} }
-	for _, tt := range []struct {
-		name            string
-		running, newest member.Spec
-		behind          bool
-		want            string // its beginning
-	}{
-		{"the same", spec(3, "a"), spec(3, "a"), false, ""},
-		{"the same, not sent again", spec(3, "a"), spec(3, ""), false, ""},
-		{"a later one", spec(3, "a"), spec(4, "b"), false, ""},
-		{"its own cluster file", spec(0, ""), spec(0, "a"), false, ""},
-		{"another of that number", spec(3, "a"), spec(3, "b"), false,
-			"this server runs by another revision 3 of the spec than the cluster (sha256 ca978112ca1b, there 3e23e8160039): the directory was lost"},
-		{"one on its way", spec(4, "b"), spec(3, "a"), false, ""},
-		{"one that nobody else has", spec(4, "b"), spec(3, "a"), true, "this server runs by revision 4 of the spec, and the cluster has 3: the directory was lost"},
-	} {
-		if got := twoHistories(tt.running, tt.newest, tt.behind); !strings.HasPrefix(got, tt.want) || (got == "") != (tt.want == "") {
-			t.Errorf("%s: %q, expected %q", tt.name, got, tt.want)
-		}
-	}
-}
 
 // TestAnotherSpecOfThatNumber: the directory was lost with what this server keeps, and an
 // apply to the one that was made again got the same number. Control planes and workers
@@ -80,8 +57,8 @@ func TestLostNumberIsNotGivenAgain(t *testing.T) {
 		w := newGrowing(t)
 		defer w.shutdown()
 		w.mu.Lock()
-		was := w.book.configMaps[specMap]
-		w.book.configMaps[specMap] = versioned{map[string]string{"revision": "5", "cluster.yaml": "lost"}, was.version + 1}
+		was := w.book.configMaps[rollout.SpecConfigMap]
+		w.book.configMaps[rollout.SpecConfigMap] = versioned{map[string]string{"revision": "5", "cluster.yaml": "lost"}, was.version + 1}
 		w.mu.Unlock()
 		_, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.1")
 		if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "If none does, apply with --revision 0: what you apply becomes revision 6") {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
@@ -150,7 +151,7 @@ func TestAgentWaitsForTheJoinUnit(t *testing.T) {
 	unit := string(units.For(func(text string) string { return text })[layout.UnitKubeadmJoin])
 	_, rest, _ := strings.Cut(unit, "\nTimeoutStartSec=")
 	limit, err := time.ParseDuration(strings.Fields(rest)[0])
-	if err != nil || kubeadmJoinTimeout <= limit {
-		t.Errorf("the agent waits %s, the unit %s, %v", kubeadmJoinTimeout, limit, err)
+	if err != nil || formation.KubeadmJoinTimeout <= limit {
+		t.Errorf("the agent waits %s, the unit %s, %v", formation.KubeadmJoinTimeout, limit, err)
 	}
 }

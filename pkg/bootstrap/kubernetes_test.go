@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -88,7 +89,7 @@ func (s *testServer) Init(ctx context.Context, _ plan.Node) error {
 		case <-s.initBlocks:
 		}
 	}
-	if err := sleep(ctx, 10*time.Second); err != nil {
+	if err := session.Sleep(ctx, 10*time.Second); err != nil {
 		return err
 	}
 	s.world.mu.Lock()
@@ -121,7 +122,7 @@ func (s *testServer) Join(ctx context.Context, _ plan.Node, j plan.Join) error {
 			return err
 		}
 	}
-	if err := sleep(ctx, 5*time.Second); err != nil {
+	if err := session.Sleep(ctx, 5*time.Second); err != nil {
 		return err
 	}
 	s.world.mu.Lock()
@@ -167,7 +168,7 @@ func (s *testServer) joinEtcd(ctx context.Context, j plan.Join) error {
 	if err := s.learn(j); err != nil {
 		return err
 	}
-	err := sleep(ctx, 3*time.Second)
+	err := session.Sleep(ctx, 3*time.Second)
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()
 	if err == nil && s.world.learner != s && !s.promoted {

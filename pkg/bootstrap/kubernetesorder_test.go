@@ -11,9 +11,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -66,37 +68,12 @@ func TestProgramsFor(t *testing.T) {
 		var was, is cluster.Cluster
 		was.Spec.Kubernetes.Version, was.Programs = row.was, pinsOf(row.wasPins...)
 		is.Spec.Kubernetes.Version, is.Programs = row.is, pinsOf(row.pins...)
-		is.Programs = programsFor(was, is, row.running, pinsOf(a))
+		is.Programs = apply.ProgramsFor(was, is, row.running, pinsOf(a))
 		if diff := cmp.Diff(pinsOf(row.want...), is.Programs); diff != "" {
 			t.Errorf("%s (-want +got)\n%s", row.name, diff)
 		}
-		if got := orders(was, is, row.running); got != row.orders {
+		if got := apply.Orders(was, is, row.running); got != row.orders {
 			t.Errorf("%s: orders %v", row.name, got)
-		}
-	}
-}
-
-func TestDifferentAgents(t *testing.T) {
-	on := func(name, sum string) member.Status {
-		return member.Status{Member: member.Member{Name: name, Role: member.Worker}, Time: time.Unix(1, 0), Agent: member.AgentStatus{SHA256: sum}}
-	}
-	waits, off, stranger := on("w1", "old"), on("w1", ""), on("w1", "old")
-	waits.Agent.Pinned, waits.Agent.State = "new", member.AgentWaits
-	off.Time, stranger.Role = time.Time{}, member.NoRole
-	pinned := map[string]string{"amd64": "new", "arm64": "arm"}
-	for name, row := range map[string]struct {
-		servers []member.Status
-		pinned  map[string]string
-		want    string // begins
-	}{
-		"one version for two architectures": {[]member.Status{on("cp1", "new"), on("w1", "arm")}, pinned, ""},
-		"nothing is pinned":                 {[]member.Status{on("cp1", "new"), on("w1", "arm")}, nil, ""},
-		"an exchange":                       {[]member.Status{on("cp1", "new"), waits}, pinned, "the agent of w1 is not the pinned one yet"},
-		"another one":                       {[]member.Status{on("cp1", "new"), on("w1", "old")}, pinned, "the agent of w1 is another one than the cluster file pins"},
-		"one is off, one no member":         {[]member.Status{off, stranger}, pinned, ""},
-	} {
-		if got := differentAgents(row.servers, row.pinned); !strings.HasPrefix(got, row.want) || (got == "") != (row.want == "") {
-			t.Errorf("%s: %q", name, got)
 		}
 	}
 }
@@ -104,12 +81,12 @@ func TestDifferentAgents(t *testing.T) {
 // ordering applies a version to a cluster of one, with its pins or without.
 func (w *world) ordering(yes bool, version string, pins []cluster.Pin) (Revision, error) {
 	w.t.Helper()
-	c, err := parseSpec("changed", strings.Replace(growing, "v1.37.0", version, 1))
+	c, err := rollout.ParseSpec("changed", strings.Replace(growing, "v1.37.0", version, 1))
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	c.Programs = pins
-	s, err := specOf(0, c)
+	s, err := rollout.SpecOf(0, c)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -120,7 +97,7 @@ func (w *world) ordering(yes bool, version string, pins []cluster.Pin) (Revision
 func (w *world) runs(version, more string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.book.configMaps[kubeadmConfig] = versioned{map[string]string{clusterConfiguration: "kubernetesVersion: " + version + "\n" + more}, 1}
+	w.book.configMaps[session.KubeadmConfigMap] = versioned{map[string]string{session.KubeadmConfigKey: "kubernetesVersion: " + version + "\n" + more}, 1}
 }
 
 // TestOrderAnUpgrade: what an apply of another version says, refuses, and writes.

@@ -102,7 +102,7 @@ func (w *world) awaitStage(t *testing.T, s *testServer, reached func(*world, *te
 		}
 		time.Sleep(500 * time.Microsecond) // virtual: synctest
 	}
-	t.Fatalf("%s never got there: %s", s.name, s.agent().session.board.read().Waiting)
+	t.Fatalf("%s never got there: %s", s.name, s.agent().session.Board.Read().Waiting)
 }
 
 func (w *world) wantOneCluster(t *testing.T, leads string, back bool) {

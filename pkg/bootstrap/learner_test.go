@@ -61,7 +61,7 @@ func TestJoinThatOutlivedTheAgent(t *testing.T) {
 		late.etcdData, late.outlived = true, true
 		w.boot("cp4")
 		w.until(2*time.Minute, "kubeadm to be waited for", func() error {
-			if st := late.agent().session.board.read(); !strings.Contains(st.Problem, "permanently removed") {
+			if st := late.agent().session.Board.Read(); !strings.Contains(st.Problem, "permanently removed") {
 				return fmt.Errorf("it says %+v", st)
 			}
 			return nil
@@ -82,7 +82,7 @@ func TestEtcdIsBehind(t *testing.T) {
 	inCluster(t, 3, 0, func(t *testing.T, w *world, _ []string) {
 		cp1, cp3 := w.named("cp1"), w.named("cp3")
 		cp1.behind, cp1.knowsLearner = "cp3", true
-		if err := cp1.agent().membership.joins.dropLearners(t.Context(), member.Member{Name: "cp4", Address: netip.MustParseAddr("10.0.0.99")}); err != nil {
+		if err := cp1.agent().membership.Joins.DropLearners(t.Context(), member.Member{Name: "cp4", Address: netip.MustParseAddr("10.0.0.99")}); err != nil {
 			t.Error(err)
 		}
 		cp1.knowsLearner = false

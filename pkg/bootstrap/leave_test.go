@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -18,7 +19,7 @@ import (
 // awaitLeft waits until a server says that it has left.
 func (w *world) awaitLeft(name string) {
 	w.until(5*time.Minute, name+" to have left", func() error {
-		if st := w.named(name).agent().session.board.read(); st.Phase != member.Left || st.Waiting != leftText {
+		if st := w.named(name).agent().session.Board.Read(); st.Phase != member.Left || st.Waiting != membership.LeftMessage {
 			return fmt.Errorf("it says %+v", st)
 		}
 		return nil
@@ -182,7 +183,7 @@ func TestCordonedStaysCordoned(t *testing.T) {
 		cordoned := func() {
 			t.Helper()
 			w.until(time.Minute, "status to say that it is cordoned", func() error {
-				if st := w.named("w1").agent().session.board.read(); !st.Cordoned || st.Phase != member.Ready {
+				if st := w.named("w1").agent().session.Board.Read(); !st.Cordoned || st.Phase != member.Ready {
 					return fmt.Errorf("it says %+v", st)
 				}
 				return nil
@@ -193,7 +194,7 @@ func TestCordonedStaysCordoned(t *testing.T) {
 		w.boot("w1")
 		w.formed(time.Minute, all...)
 		cordoned()
-		if w.named("cp1").agent().session.board.read().Cordoned {
+		if w.named("cp1").agent().session.Board.Read().Cordoned {
 			t.Error("the other is called cordoned, too")
 		}
 		if diff := cmp.Diff([]string{"cordon w1"}, w.departedNow()); diff != "" {
@@ -213,7 +214,7 @@ func TestStoppedKeepsTheDirectory(t *testing.T) {
 		var s *testServer // whoever has the first turn to join
 		w.until(5*time.Minute, "one of them to stop", func() error {
 			for _, one := range w.servers {
-				if a := one.agent(); a != nil && a.session.board.read().Phase == member.Stopped {
+				if a := one.agent(); a != nil && a.session.Board.Read().Phase == member.Stopped {
 					s = one
 					return nil
 				}
@@ -221,7 +222,7 @@ func TestStoppedKeepsTheDirectory(t *testing.T) {
 			return errors.New("none did")
 		})
 		time.Sleep(2 * time.Minute) // virtual
-		if !s.agent().session.directory.answers.Load() {
+		if !s.agent().session.Directory.Available.Load() {
 			t.Error("the directory of a server that stopped does not answer")
 		}
 	})

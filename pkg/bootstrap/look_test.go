@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/diagnosis"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/timeline"
@@ -142,7 +143,7 @@ func TestHistories(t *testing.T) {
 		}
 		marks := make([]member.Mark, 1000)
 		marks[0].Doing, marks[999].Doing = "first", "last"
-		if marks = fewer(marks); len(marks) != 300 || marks[0].Doing != "first" || marks[299].Doing != "last" {
+		if marks = session.TrimHistory(marks); len(marks) != 300 || marks[0].Doing != "first" || marks[299].Doing != "last" {
 			t.Errorf("%d marks are kept", len(marks))
 		}
 	})

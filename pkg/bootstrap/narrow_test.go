@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -115,7 +116,7 @@ func TestSpecForBothReleases(t *testing.T) {
 		if got := answer(agent.SpecRequest{}) + ", " + answer(agent.SpecRequest{Narrow: true}); got != "narrow, narrow" {
 			t.Errorf("the exchange is over: %s", got)
 		}
-		less, _, err := narrow(whole)
+		less, _, err := rollout.RedactForWorker(whole)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,12 +126,12 @@ func TestSpecForBothReleases(t *testing.T) {
 			}
 		}
 		// A control plane of the first release answers with the whole.
-		if text := twoHistories(less, whole, false); text != "" {
+		if text := rollout.RevisionConflict(less, whole, false); text != "" {
 			t.Error(text)
 		}
 		other := whole
 		other.Text = strings.Replace(whole.Text, "for-all", "for-some", 1)
-		if twoHistories(less, other, false) == "" {
+		if rollout.RevisionConflict(less, other, false) == "" {
 			t.Error("another history is not seen any more")
 		}
 	})
@@ -185,7 +186,7 @@ func TestWorkerBecomesControlPlane(t *testing.T) {
 		w.mu.Lock()
 		cp3.kept = w.named("w2").kept
 		w.mu.Unlock()
-		if !isNarrow(cp3.kept) {
+		if !rollout.IsRedacted(cp3.kept) {
 			t.Fatal("the test gives it no worker's spec")
 		}
 		w.boot("cp3")

@@ -3,10 +3,10 @@ package bootstrap
 import (
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -29,7 +29,7 @@ func TestDeletedNodeComesBack(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, all []string) {
 		for name, role := range map[string]string{"w1": "worker", "cp2": "control-plane"} {
 			w.deleteNode(name)
-			w.awaitStage(t, w.named(name), func(_ *world, s *testServer) bool { return s.agent().session.board.read().Waiting != "" })
+			w.awaitStage(t, w.named(name), func(_ *world, s *testServer) bool { return s.agent().session.Board.Read().Waiting != "" })
 			w.says(name, member.Waiting, "its node "+name+" to be created again, because somebody deleted it; to remove a server permanently, run bootstrap leave on it")
 			w.formed(10*time.Second, all...)
 			if got := w.returnedOf(name); !slices.Equal(got, []string{name + " " + role}) {
@@ -73,25 +73,6 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 	})
 }
 
-func TestDeletionDecides(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		d     deletion
-		back  bool
-		waits string
-	}{
-		{"just now", deletion{For: time.Second}, false, "its node w2 to be created again"},
-		{"for a while", deletion{For: deletedFor}, true, "its node w2 to be created again"},
-		{"removed", deletion{For: time.Hour, Removed: true}, false, "nothing: this server was removed"},
-		{"nobody says", deletion{For: time.Hour, Unknown: errors.New("no answer")}, false, "a control plane to say"},
-	} {
-		back, waits := c.d.decide("w2")
-		if back != c.back || !strings.HasPrefix(waits, c.waits) {
-			t.Errorf("%s: back %t, waits for %q", c.name, back, waits)
-		}
-	}
-}
-
 // Whoever leaves has its node deleted, and does not come back for that.
 func TestLeavingServerDoesNotComeBack(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, _ []string) {
@@ -131,12 +112,12 @@ func TestStatusSaysWhomEtcdMisses(t *testing.T) {
 		w.powerOff("cp2")
 		unreachable := errors.New("the API server answered 500: etcdserver: request timed out")
 		a := w.named("cp1").agent()
-		if got := a.status.node.notReady(t.Context(), unreachable); got != waitsForAPI {
+		if got := a.status.Node.NotReady(t.Context(), unreachable); got != status.WaitingForAPI {
 			t.Errorf("with two of three: %s", got)
 		}
 		w.powerOff("cp3")
 		const want = "etcd to have a majority: 1 of 3 members answer, and 2 are needed; power on cp2, cp3"
-		if got := a.status.node.notReady(t.Context(), unreachable); got != want {
+		if got := a.status.Node.NotReady(t.Context(), unreachable); got != want {
 			t.Errorf("with one of three: %s", got)
 		}
 	})

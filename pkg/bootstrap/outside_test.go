@@ -39,7 +39,7 @@ func TestTellsOutsideWhyItStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var o outside
 		a := quiet(Machine{Outward: &o})
-		a.session.board.stop(errors.New("the disk is of another cluster"))
+		a.session.Board.Stop(errors.New("the disk is of another cluster"))
 		if len(o.heard) != 1 || o.heard[0].State != "failed" || !strings.HasSuffix(o.heard[0].Message, "stopped: the disk is of another cluster") {
 			t.Errorf("told %+v", o.heard)
 		}

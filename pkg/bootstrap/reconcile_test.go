@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
@@ -28,9 +30,9 @@ func inVault(t *testing.T, planes int, encrypts bool, test func(t *testing.T, w 
 	})
 }
 
-func (w *world) stored() runningCluster {
+func (w *world) stored() session.KubeadmConfig {
 	w.t.Helper()
-	runs, err := readRunning(w.t.Context(), fakeAuthority{w.named("cp1")})
+	runs, err := session.ReadKubeadmConfig(w.t.Context(), fakeAuthority{w.named("cp1")})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -54,17 +56,17 @@ func (w *world) upgradeByKubeadm(name string) {
 	runs := w.stored()
 	_ = fakeUpkeep{w.named(name)}.do("", func(u *upkept) {
 		own := w.book.vault.on[name]
-		if runs.encrypts() && own.file.None() {
+		if runs.Encrypts() && own.file.None() {
 			return // the API server does not start, and kubeadm rolls back
 		}
-		if !runs.encrypts() {
+		if !runs.Encrypts() {
 			own.file, own.runs = encryption.Keys{}, encryption.Keys{}
 		}
 		v, _ := plan.ParseVersion(cmp.Or(runs.Version, "v1.37.0"))
 		u.version = fmt.Sprintf("v1.37.%d", v.Patch+1)
-		was := w.book.configMaps[kubeadmConfig]
-		text := "kubernetesVersion: " + u.version + "\n" + strings.Replace(was.data[clusterConfiguration], "kubernetesVersion: "+runs.Version+"\n", "", 1)
-		w.book.configMaps[kubeadmConfig] = versioned{map[string]string{clusterConfiguration: text}, was.version + 1}
+		was := w.book.configMaps[session.KubeadmConfigMap]
+		text := "kubernetesVersion: " + u.version + "\n" + strings.Replace(was.data[session.KubeadmConfigKey], "kubernetesVersion: "+runs.Version+"\n", "", 1)
+		w.book.configMaps[session.KubeadmConfigMap] = versioned{map[string]string{session.KubeadmConfigKey: text}, was.version + 1}
 	})
 }
 
@@ -102,7 +104,7 @@ func TestRestoreReconciles(t *testing.T) {
 		renewed := time.Now().AddDate(10, 0, 0).Format(time.RFC3339)
 		_ = fakeUpkeep{w.named("cp1")}.do("", func(u *upkept) { u.ca = renewed })
 		w.survive(disaster{on: "cp1", from: before, cutAfter: 6 * time.Second}, all)
-		if runs := w.stored(); !runs.encrypts() || runs.Version != "v1.37.1" {
+		if runs := w.stored(); !runs.Encrypts() || runs.Version != "v1.37.1" {
 			t.Errorf("kubeadm-config has %+v", runs)
 		}
 		if rows, err := w.named("cp1").server().Members(t.Context()); err != nil || len(rows) != len(all) {
@@ -123,14 +125,14 @@ func TestRestoreReconciles(t *testing.T) {
 func TestRewoundConfigurationIsRepaired(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.runs("v1.36.8", "")
-		if pass(2 * reconcileEvery); w.stored().Version != "v1.36.8" {
+		if pass(2 * recovery.ReconcileInterval); w.stored().Version != "v1.36.8" {
 			t.Error("without an order, the version may be an operator's downgrade in progress")
 		}
 		w.runs("v1.37.0", "")
 		w.order("v1.37.1")
 		w.does(allUpgraded)
 		w.runs("v1.37.0", "")
-		if pass(2 * reconcileEvery); w.stored().Version != "v1.37.1" {
+		if pass(2 * recovery.ReconcileInterval); w.stored().Version != "v1.37.1" {
 			t.Errorf("kubeadm-config has %+v", w.stored())
 		}
 	})
@@ -162,10 +164,10 @@ func TestRestoreOnNewServer(t *testing.T) {
 // An agent that restarts during a restore may reach the API server before its fence has started.
 func TestHandOverWaitsForTheDecree(t *testing.T) {
 	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
-		early := *w.named("cp1").agent().recovery.rebuilder
-		early.session = &session{self: early.self, fabric: early.fabric, directory: early.directory, registration: early.registration, fence: &fence{}}
-		err := early.handOver(t.Context(), election.Life{Number: 1})
-		if lease, _, _ := early.directory.authority.Lease(t.Context()); err == nil || lease.CAHash == "" {
+		early := *w.named("cp1").agent().recovery.Rebuilder
+		early.Session = &session.Session{Self: early.Self, Fabric: early.Fabric, Directory: early.Directory, Registration: early.Registration, Fence: &session.Fence{}}
+		err := early.HandOver(t.Context(), election.Life{Number: 1})
+		if lease, _, _ := early.Directory.Authority.Lease(t.Context()); err == nil || lease.CAHash == "" {
 			t.Errorf("%v; the Lease is %+v", err, lease)
 		}
 	})
@@ -241,7 +243,7 @@ func TestNoHistoryLosesASecret(t *testing.T) {
 				if _, err := w.rotateKeys(t, true, "cp1"); err != nil {
 					t.Fatal(err)
 				}
-				if w.wantOneKey(t, 3); !w.stored().encrypts() {
+				if w.wantOneKey(t, 3); !w.stored().Encrypts() {
 					t.Error("kubeadm-config lacks the encryption flag")
 				}
 			})

@@ -16,7 +16,7 @@ func TestDirectoryThatDoesNotStartIsExplained(t *testing.T) {
 		w.named("cp1").directoryFails = true
 		w.boot("cp1")
 		pass(time.Minute)
-		st := w.named("cp1").agent().session.board.read()
+		st := w.named("cp1").agent().session.Board.Read()
 		if st.Phase != member.Enrolling || !strings.Contains(st.Problem, "muster-directory.service ended with 78") {
 			t.Errorf("phase %s, problem %q; expected the directory's", st.Phase, st.Problem)
 		}
@@ -57,11 +57,11 @@ func TestLeaderRejoinsTheDirectory(t *testing.T) {
 func TestControlPlanesInSightAreAskedFirst(t *testing.T) {
 	inCluster(t, 3, 1, func(t *testing.T, w *world, all []string) {
 		leader, a := w.named(w.inits[0]), w.named("w1").agent()
-		if got := a.session.controlPlanes(a.session.fence.read()); len(got) != 3 || got[0].Inst != leader.inst {
+		if got := a.session.ControlPlanes(a.session.Fence.Decree()); len(got) != 3 || got[0].Inst != leader.inst {
 			t.Errorf("all are there: asks %v, expected the leader first", got)
 		}
 		w.powerOff(leader.name)
-		if got := a.session.controlPlanes(a.session.fence.read()); len(got) != 3 || got[2].Inst != leader.inst {
+		if got := a.session.ControlPlanes(a.session.Fence.Decree()); len(got) != 3 || got[2].Inst != leader.inst {
 			t.Errorf("the leader is gone: asks %v, expected it last", got)
 		}
 	})

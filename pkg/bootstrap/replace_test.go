@@ -77,7 +77,7 @@ func TestReplace(t *testing.T) {
 		w.reborn(victim)
 		w.boot(victim)
 		w.until(5*time.Minute, "the new one to wait for its name", func() error {
-			if st := w.named(victim).agent().session.board.read(); !strings.Contains(st.Problem, "name is taken") {
+			if st := w.named(victim).agent().session.Board.Read(); !strings.Contains(st.Problem, "name is taken") {
 				return fmt.Errorf("it says %+v", st)
 			}
 			return nil

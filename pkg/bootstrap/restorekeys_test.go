@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/member"
@@ -37,13 +38,13 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 			inVault(t, 3, true, func(t *testing.T, w *world, _ []string) {
 				life := election.Life{Number: 1, Inst: w.named("cp1").inst, Name: "cp1"}
 				cp3, etcd := w.named("cp3").agent(), &etcdAt{revision: life.Revision()}
-				l := newRecovery(cp3.session, recoveryDeps{Restorer: cp3.Upkeep.Restorer, Encryption: cp3.Encryption, Etcd: etcd}).controller
+				l := recovery.New(cp3.session, recovery.Deps{Restorer: cp3.Upkeep.Restorer, Encryption: cp3.Encryption, Etcd: etcd}).Controller
 				for _, off := range row.off {
 					w.powerOff(off)
 				}
 				pass(time.Minute) // until gossip has noticed
 				if row.notReady {
-					w.named("cp1").agent().session.board.change(func(s *member.Status) { s.Restore = "it restores the data of etcd" })
+					w.named("cp1").agent().session.Board.Update(func(s *member.Status) { s.Restore = "it restores the data of etcd" })
 				}
 				var restored encryption.Keys
 				_ = fakeUpkeep{w.named("cp2")}.do("", func(*upkept) {
@@ -51,7 +52,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 					own.file = own.file.Add()
 					restored = own.file
 				})
-				doing, err := l.yield(t.Context(), life)
+				doing, err := l.Rejoin(t.Context(), life)
 				keys, _, _ := cp3.Encryption.EncryptionKeys()
 				if (doing == "") != row.gets || keys.Equal(restored) != row.gets {
 					t.Fatalf("%q, %v; it has %v, and cp2 has %v", doing, err, keys, restored)
@@ -59,10 +60,10 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				if row.gets {
 					return
 				}
-				l.tell(doing, err)
+				l.Publish(doing, err)
 				etcd.revision = 0 // it restarts meanwhile
-				pass(keysTimeout)
-				if doing, err := l.yield(t.Context(), life); doing != "" {
+				pass(recovery.KeysTimeout)
+				if doing, err := l.Rejoin(t.Context(), life); doing != "" {
 					t.Errorf("it still waits: %q, %v", doing, err)
 				}
 			})

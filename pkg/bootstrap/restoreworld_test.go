@@ -13,6 +13,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
@@ -125,7 +127,7 @@ func (f fakeRestore) rewind(ctx context.Context, life election.Life, aside strin
 	if err := f.onDisk(func(r kubeadm.Restorer) error { return r.Restore(ctx, life, aside) }); err != nil {
 		return err
 	}
-	if err := sleep(ctx, 5*time.Second); err != nil {
+	if err := session.Sleep(ctx, 5*time.Second); err != nil {
 		return err
 	}
 	return f.do("", func(*upkept) {
@@ -151,7 +153,7 @@ func (f fakeRestore) Saved(life election.Life) (Saved, error) {
 
 func (f fakeRestore) Rebuild(ctx context.Context, _ plan.Node, life election.Life) error {
 	s, a := f.s, f.s.world.archiveOf(life)
-	if err := sleep(ctx, 10*time.Second); err != nil {
+	if err := session.Sleep(ctx, 10*time.Second); err != nil {
 		return err
 	}
 	var keys encryption.Keys
@@ -270,12 +272,12 @@ func (w *world) survive(d disaster, planes []string) {
 	if d.newServer {
 		select {
 		case err := <-s.done:
-			if !errors.Is(err, errAdopted) {
+			if !errors.Is(err, recovery.ErrAdopted) {
 				s.stop = nil
 				w.t.Fatalf("the agent of the new server ended with %v", err)
 			}
 		case <-time.After(time.Minute):
-			w.t.Fatalf("the new server does not adopt the snapshot: %q", s.agent().session.board.read().Restore)
+			w.t.Fatalf("the new server does not adopt the snapshot: %q", s.agent().session.Board.Read().Restore)
 		}
 		w.boot(d.on) // as systemd does
 	}
@@ -314,7 +316,7 @@ func (w *world) awaitRestored(names ...string) {
 		s := w.named(name)
 		w.eventually(10*time.Minute, "the restore on "+name, func() error {
 			if done, doing := s.agent().server.Restoring(); !done || doing != "" || (fakeUpkeep{s}).Lost() {
-				now := s.agent().session.board.read()
+				now := s.agent().session.Board.Read()
 				return fmt.Errorf("%q; phase %s, waiting for %q, problem %q, etcd %q", doing, now.Phase, now.Waiting, now.Problem, now.Etcd)
 			}
 			return nil

@@ -1,8 +1,3 @@
-// Package bootstrap is the flow: how a server becomes a member of its cluster
-// and stays one. Run reads top to bottom in the order of the boot. The flow
-// knows the outside only through the small interfaces in seams.go.
-//
-// Floor 2, for muster's own programs.
 package bootstrap
 
 import (
@@ -12,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -24,19 +20,19 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return serveLocal(ctx, a.server) })
 	work.Go(func() error { return a.Outward.Run(ctx) })
-	work.Go(func() error { return a.status.monitor.watch(ctx) })
+	work.Go(func() error { return a.status.Monitor.Run(ctx) })
 	work.Go(func() error {
 		err := a.boot(ctx, work)
-		if cause := permanentCause(err); cause != nil && ctx.Err() == nil {
+		if cause := session.PermanentCause(err); cause != nil && ctx.Err() == nil {
 			// Keep serving: a person must be able to ask why.
-			a.session.board.stop(cause)
+			a.session.Board.Stop(cause)
 			<-ctx.Done()
 			return nil
 		}
 		return err
 	})
 	err := work.Wait()
-	a.routing.elasticIPs.wait()
+	a.routing.ElasticIPs.Wait()
 	if err != nil && ctx.Err() == nil || err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -57,35 +53,35 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return a.stayDown(ctx, settled.Buried)
 	}
 	if a.Journal.Done(StepLeft) {
-		return a.membership.leaver.stayOut(ctx)
+		return a.membership.Leaver.StayOut(ctx)
 	}
 	void := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
 	if err := a.startNetwork(ctx, void); err != nil {
 		return err
 	}
-	background(a.routing.network.heal)
-	background(a.routing.network.guardPorts)
-	background(a.session.preparation.run)
+	background(a.routing.Network.Reconcile)
+	background(a.routing.Network.RunFirewall)
+	background(a.session.Preparation.Run)
 
-	a.session.board.enter(member.RollCall)
-	err = a.session.board.until(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
-		a.session.fabric, err = a.Connect(ctx, a.session.self, a.server)
+	a.session.Board.Enter(member.RollCall)
+	err = a.session.Board.WaitFor(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
+		a.session.Fabric, err = a.Connect(ctx, a.session.Self, a.server)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	a.formation.voter.start(ctx, work, settled)
-	a.session.connected.Store(true)
-	background(a.session.fabric.Run)
-	background(a.formation.voter.watchPeers)
-	background(a.rollout.agent.keep)
-	background(a.membership.scaleDown.watch)
-	background(a.recovery.roster.keep)
-	background(a.recovery.controller.follow)
-	background(a.status.monitor.keepMarks)
-	if !a.session.joining() {
-		background(a.formation.fitness.watch)
+	a.formation.Voter.Start(ctx, work, settled)
+	a.session.Connected.Store(true)
+	background(a.session.Fabric.Run)
+	background(a.formation.Voter.WatchPeers)
+	background(a.rollout.Agent.Run)
+	background(a.membership.ScaleDown.Run)
+	background(a.recovery.Roster.Run)
+	background(a.recovery.Controller.Run)
+	background(a.status.Monitor.RecordTimeline)
+	if !a.session.Joining() {
+		background(a.formation.Fitness.Run)
 	}
 
 	decree, err := a.decide(ctx, void)
@@ -98,8 +94,8 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	if err := a.Journal.Enter(decree.Epoch); err != nil {
 		return err
 	}
-	work.Go(func() error { return a.formation.voter.watchEpoch(ctx, decree.Epoch) })
-	if err := a.formation.node.standFirst(ctx, decree); err != nil {
+	work.Go(func() error { return a.formation.Voter.WatchEpoch(ctx, decree.Epoch) })
+	if err := a.formation.Node.ConfirmGo(ctx, decree); err != nil {
 		return err
 	}
 	return a.serveAsMember(ctx, work, decree)
@@ -110,20 +106,20 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 // ends when this server leaves.
 func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	running, hindered := a.Revisions.Running()
-	a.rollout.known.runs(running.Revision, hindered)
-	duty := a.membership.leaver.duty(ctx)
+	a.rollout.Spec.SetActive(running.Revision, hindered)
+	duty := a.membership.Leaver.MemberContext(ctx)
 	if a.Journal.Done(StepControlPlane) || a.Journal.Done(StepWorker) {
-		work.Go(func() error { return a.status.node.askRemoved(duty, d) })
+		work.Go(func() error { return a.status.Node.CheckRemoved(duty, d) })
 	}
-	role, err := a.session.registration.take(duty, work, d, func(ctx context.Context) error { return a.membership.directory.keep(ctx, d) })
+	role, err := a.session.Registration.Register(duty, work, d, func(ctx context.Context) error { return a.membership.Directory.Run(ctx, d) })
 	if err != nil {
 		return err
 	}
-	work.Go(func() error { return a.membership.keys.keep(duty) })
+	work.Go(func() error { return a.membership.Keys.Run(duty) })
 	if err := a.runNode(duty, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}
-	return a.membership.leaver.leave(ctx, d, role)
+	return a.membership.Leaver.Run(ctx, d, role)
 }
 
 // runNode makes this server a node and keeps it one. It returns without an error at the end
@@ -136,7 +132,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	work.Go(func() error {
 		select {
 		case <-ctx.Done():
-		case <-a.membership.leaver.orderedToLeave():
+		case <-a.membership.Leaver.OrderedToLeave():
 		}
 		stop()
 		return nil
@@ -145,18 +141,18 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	if err == nil {
 		controlPlane := d.Mine || role == member.ControlPlane
 		if !controlPlane {
-			a.routing.elasticIPs.spawn(func() { a.routing.announcer.keep(ctx, false) })
+			a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, false) })
 		}
-		a.routing.elasticIPs.spawn(func() { a.routing.services.follow(ctx, controlPlane) })
-		work.Go(func() error { return a.rollout.follower.follow(ctx, d, role) })
-		work.Go(func() error { return a.upkeep.certificates.keep(ctx, d, role) })
-		work.Go(func() error { return a.upkeep.scheduler.keep(ctx) })
+		a.routing.ElasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
+		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.Certificates.Run(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.Scheduler.Run(ctx) })
 		if controlPlane {
-			work.Go(func() error { return a.turns.server.tidy(ctx) })
+			work.Go(func() error { return a.turns.Service.Tidy(ctx) })
 		}
-		work.Go(func() error { return a.upkeep.snapshots.keep(ctx) })
-		work.Go(func() error { return a.status.node.mark(ctx, role) })
-		err = a.status.node.stay(ctx)
+		work.Go(func() error { return a.upkeep.Snapshots.Run(ctx) })
+		work.Go(func() error { return a.status.Node.ApplyLabels(ctx, role) })
+		err = a.status.Node.Run(ctx)
 	}
 	if a.Journal.Done(StepLeaving) {
 		return nil
@@ -166,34 +162,34 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 
 // becomeNode returns when this server has made the cluster, or joined it.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if _, restores := a.recovery.rebuilder.pending(); d.Phase == election.PhaseSealed && !a.session.hasNode() && !restores {
+	if _, restores := a.recovery.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
 		// An exchange of the agent needs its unit, which preparation installs.
-		if err := a.session.preparation.await(ctx); err != nil {
+		if err := a.session.Preparation.Await(ctx); err != nil {
 			return err
 		}
-		if err := a.rollout.follower.catchUp(ctx, d); err != nil {
+		if err := a.rollout.Follower.CatchUp(ctx, d); err != nil {
 			return err
 		}
 	}
 	if !d.Mine && role != member.ControlPlane {
-		return a.formation.node.joinWorker(ctx, d)
+		return a.formation.Node.JoinWorker(ctx, d)
 	}
-	if err := a.rollout.follower.widen(ctx, d); err != nil {
+	if err := a.rollout.Follower.FetchFullSpec(ctx, d); err != nil {
 		return err
 	}
-	a.routing.elasticIPs.spawn(func() { a.routing.elasticIPs.hold(ctx) })
-	a.routing.elasticIPs.spawn(func() { a.routing.announcer.keep(ctx, true) })
-	work.Go(func() error { return a.recovery.repair.watch(ctx, d) })
+	a.routing.ElasticIPs.Go(func() { a.routing.ElasticIPs.Run(ctx) })
+	a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
+	work.Go(func() error { return a.recovery.Repair.Run(ctx, d) })
 	var err error
 	if d.Mine {
-		work.Go(func() error { return a.formation.node.rememberSealed(ctx) })
-		err = a.formation.node.lead(ctx, d)
-	} else if err = a.recovery.rebuilder.build(ctx); err == nil {
-		err = a.formation.node.joinControlPlane(ctx, work, d)
+		work.Go(func() error { return a.formation.Node.RecordSealed(ctx) })
+		err = a.formation.Node.Init(ctx, d)
+	} else if err = a.recovery.Rebuilder.Build(ctx); err == nil {
+		err = a.formation.Node.JoinControlPlane(ctx, work, d)
 	}
 	if err == nil {
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
-		work.Go(func() error { return a.routing.assigner.assignAddresses(ctx) })
+		work.Go(func() error { return a.routing.Assigner.Run(ctx) })
 	}
 	return err
 }
@@ -202,12 +198,12 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 // which is an add-on.
 func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	var was error
-	err := a.Addons.Run(ctx, a.session.self, first, func(list []member.AddonStatus, problem error) {
-		a.session.board.change(func(s *member.Status) { s.Addons = list })
+	err := a.Addons.Run(ctx, a.session.Self, first, func(list []member.AddonStatus, problem error) {
+		a.session.Board.Update(func(s *member.Status) { s.Addons = list })
 		if was != nil && problem == nil {
-			a.session.board.solved(was)
+			a.session.Board.ClearProblem(was)
 		} else if problem != nil {
-			a.session.board.problem(problem)
+			a.session.Board.SetProblem(problem)
 		}
 		was = problem
 	})
@@ -222,7 +218,7 @@ func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 func (a *Agent) startNetwork(ctx context.Context, void bool) error {
 	leaving := a.Journal.Done(StepLeaving)
 	if leaving {
-		if err := a.session.board.until(ctx, "the Elastic IPs to be withdrawn", a.routing.elasticIPs.yield); err != nil {
+		if err := a.session.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", a.routing.ElasticIPs.Withdraw); err != nil {
 			return err
 		}
 	}
@@ -231,19 +227,19 @@ func (a *Agent) startNetwork(ctx context.Context, void bool) error {
 			return err
 		}
 	}
-	return a.routing.network.layRoutes(ctx, void || leaving)
+	return a.routing.Network.AddRoutes(ctx, void || leaving)
 }
 
 // decide returns when GO is decided, whoever holds it. A joining
 // server waits until the cluster that it pins is sealed, unless its node is void
 // and stays down.
 func (a *Agent) decide(ctx context.Context, void bool) (election.Decree, error) {
-	return a.session.awaitDecree(ctx, func(d election.Decree) bool {
-		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.session.joining()) {
+	return a.session.AwaitDecree(ctx, func(d election.Decree) bool {
+		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.session.Joining()) {
 			return true
 		}
-		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.session.joining() && a.session.board.read().Phase == member.RollCall {
-			a.session.board.enter(member.Deciding)
+		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.session.Joining() && a.session.Board.Read().Phase == member.RollCall {
+			a.session.Board.Enter(member.Deciding)
 		}
 		return false
 	})

@@ -38,7 +38,7 @@ func TestFirewallThatFails(t *testing.T) {
 		s.firewall = member.FirewallStatus{State: member.FirewallFailed, Reason: "nft is not installed"}
 		w.boot("cp1")
 		w.formed(time.Minute, "cp1")
-		if got := s.agent().session.board.read().Network.Firewall; got != s.firewall {
+		if got := s.agent().session.Board.Read().Network.Firewall; got != s.firewall {
 			t.Errorf("status %+v", got)
 		}
 		if !slices.Contains(s.guarded.APIServer, netip.MustParseAddr("203.0.113.10")) {
@@ -119,7 +119,7 @@ func TestWaitIsExplained(t *testing.T) {
 		if inits, _ := w.ledger(); len(inits) != 0 {
 			t.Errorf("kubeadm init ran on %v with 3 of 5 servers", inits)
 		}
-		st := w.named("w1").agent().session.board.read()
+		st := w.named("w1").agent().session.Board.Read()
 		for _, want := range []string{"4 of 5 votes needed", "3 here", "power them on"} {
 			if !strings.Contains(st.Waiting, want) {
 				t.Errorf("w1 waits for %q, expected it to say %q", st.Waiting, want)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
@@ -15,7 +16,7 @@ import (
 // withWorkers is inUpkeep for three control planes and workers w0001, w0002, … that join later.
 func withWorkers(t *testing.T, workers int, test func(w *keptCluster, names []string)) {
 	inWorld(t, 3, 0, func(t *testing.T, w *world) {
-		c, err := parseSpec("many", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 3, controlPlanes: 3", 1))
+		c, err := rollout.ParseSpec("many", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 3, controlPlanes: 3", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +67,7 @@ func (w *keptCluster) await(limit time.Duration, want int, what string, is func(
 		if time.Since(began) > limit {
 			said := map[string]int{}
 			for _, s := range w.servers {
-				said[s.agent().session.board.read().Upkeep.Detail]++
+				said[s.agent().session.Board.Read().Upkeep.Detail]++
 			}
 			w.t.Fatalf("after %s, %d servers are %s, not %d; they say %v", limit, w.count(is), what, want, said)
 		}
@@ -110,7 +111,7 @@ func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 		w.on("cp1", func(u *upkept) { u.bad = "v1.37.2" })
 		w.order("v1.37.2")
 		pass(8 * time.Minute)
-		if u := w.named("cp1").agent().session.board.read().Upkeep; u.State != member.UpkeepRolledBack {
+		if u := w.named("cp1").agent().session.Board.Read().Upkeep; u.State != member.UpkeepRolledBack {
 			t.Fatalf("cp1 did not roll back: %+v", u)
 		}
 		load.rolledBack = w.callsPerSecond(period)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -50,7 +51,7 @@ func namesOf(c cluster.Cluster) (names []string) {
 func (s *testServer) MissingNames(plan.Node) ([]string, error) {
 	_, own, end := fakeCertificates{s}.open()
 	defer end()
-	return slices.DeleteFunc(namesOf(s.agent().session.cluster), func(n string) bool { return slices.Contains(own.names, n) }), nil
+	return slices.DeleteFunc(namesOf(s.agent().session.Cluster), func(n string) bool { return slices.Contains(own.names, n) }), nil
 }
 
 func (s *testServer) AddNames(ctx context.Context, n plan.Node) error {
@@ -110,7 +111,7 @@ func (f fakeCertificates) work(ctx context.Context, do func(all *seals, own *sea
 	fails := all.fails > 0
 	all.fails--
 	end()
-	err := sleep(ctx, time.Second)
+	err := session.Sleep(ctx, time.Second)
 	all, own, end := f.open()
 	defer end()
 	all.atWork = ""

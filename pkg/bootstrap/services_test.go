@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/member"
@@ -44,7 +45,7 @@ func TestHangingSpeaker(t *testing.T) {
 		n := &noting{testServer: w.named("cp1")}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if err := quiet(Machine{Cluster: w.cluster, Speaker: hanging{n}}).routing.announcer.stop(ctx); err != nil || !slices.Equal(n.told, []string{"stop"}) || ctx.Err() != nil {
+		if err := quiet(Machine{Cluster: w.cluster, Speaker: hanging{n}}).routing.Announcer.Stop(ctx); err != nil || !slices.Equal(n.told, []string{"stop"}) || ctx.Err() != nil {
 			t.Errorf("%v, told %q, %v", err, n.told, ctx.Err())
 		}
 	})
@@ -84,7 +85,7 @@ func (b *balancers) follow(ctx context.Context, changed func(), lost func(error)
 			changed()
 		}
 		seen = version
-		_ = sleep(ctx, 50*time.Millisecond) // virtual
+		_ = session.Sleep(ctx, 50*time.Millisecond) // virtual
 	}
 }
 
@@ -235,7 +236,7 @@ func TestServicesOutliveTheAPI(t *testing.T) {
 			w.powerOff(name) // the speaker runs on, as when the agent alone ends
 			w.boot(name)
 			w.until(time.Minute, name+" to say that the API is lost", func() error {
-				if st := s.agent().session.board.read().Network.Services; st == nil || !strings.Contains(st.Lost, "refused") || st.LostSince.Before(lost) {
+				if st := s.agent().session.Board.Read().Network.Services; st == nil || !strings.Contains(st.Lost, "refused") || st.LostSince.Before(lost) {
 					return fmt.Errorf("it says %+v", st)
 				}
 				return nil
@@ -249,7 +250,7 @@ func TestServicesOutliveTheAPI(t *testing.T) {
 		w.named("w1").balancers.change(func(b *balancers) { b.away = false })
 		pass(time.Second)
 		w.expect("with the API again", both)
-		if st := w.named("w1").agent().session.board.read().Network.Services; !st.LostSince.IsZero() || st.Announced != 1 {
+		if st := w.named("w1").agent().session.Board.Read().Network.Services; !st.LostSince.IsZero() || st.Announced != 1 {
 			t.Errorf("status of w1: %+v", st)
 		}
 		w.named("w1").balancers.change(func(b *balancers) { b.services = nil })
@@ -300,7 +301,7 @@ func TestOldSpeakersTakeTurns(t *testing.T) {
 		var began []time.Time
 		for _, name := range []string{"cp1", "cp2", "cp3"} {
 			s := w.named(name).speaking
-			if len(s.began) != 1 || w.named(name).agent().session.board.read().Network.OldSpeaker {
+			if len(s.began) != 1 || w.named(name).agent().session.Board.Read().Network.OldSpeaker {
 				t.Fatalf("%s started its speaker anew at %v", name, s.began)
 			}
 			began = append(began, s.began[0])

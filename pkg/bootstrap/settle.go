@@ -15,13 +15,13 @@ const metadataWait = "the platform's metadata of this server; bootstrap metadata
 // readDevice reads the platform's metadata. Identity may depend on them (identity.source:
 // metadata), so they come first.
 func (a *Agent) readDevice(ctx context.Context) error {
-	a.session.board.enter(member.Metadata)
-	return a.session.board.until(ctx, metadataWait, func(ctx context.Context) error {
+	a.session.Board.Enter(member.Metadata)
+	return a.session.Board.WaitFor(ctx, metadataWait, func(ctx context.Context) error {
 		d, err := a.Metadata.Device(ctx, func(err error) {
-			a.session.board.wait(metadataWait)
-			a.session.board.problem(err)
+			a.session.Board.SetWaiting(metadataWait)
+			a.session.Board.SetProblem(err)
 		})
-		a.session.self.Device = d
+		a.session.Self.Device = d
 		a.Outward.Aim(d.EventsURL)
 		return err
 	})
@@ -30,12 +30,12 @@ func (a *Agent) readDevice(ctx context.Context) error {
 // settleSelf finds out this server's hardware identity, instance and name. What hinders it
 // may be a disk, or what the metadata say, so both are read anew at each attempt.
 func (a *Agent) settleSelf(ctx context.Context) (s Settled, err error) {
-	a.session.board.enter(member.Identity)
+	a.session.Board.Enter(member.Identity)
 	again := false
-	err = a.session.board.until(ctx, "this server's identity", func(ctx context.Context) error {
+	err = a.session.Board.WaitFor(ctx, "this server's identity", func(ctx context.Context) error {
 		if again {
 			if d, err := a.Metadata.Device(ctx, func(error) {}); err == nil {
-				a.session.self.Device = d
+				a.session.Self.Device = d
 			}
 		}
 		again = true
@@ -55,17 +55,17 @@ func (a *Agent) stayDown(ctx context.Context, why string) error {
 }
 
 func (a *Agent) settle() (Settled, error) {
-	s, err := a.Settle(a.session.self.Device)
+	s, err := a.Settle(a.session.Self.Device)
 	if err != nil {
 		return s, fmt.Errorf("settling this server's identity: %w", err)
 	}
-	a.session.self = s.Self
-	a.session.board.change(func(st *member.Status) {
+	a.session.Self = s.Self
+	a.session.Board.Update(func(st *member.Status) {
 		st.Inst, st.HW, st.Name, st.Address = s.Inst, s.HW, s.Node.Name, s.Node.Private
 	})
 	if s.Text != "" {
-		a.session.log.Warn("identity", "note", s.Text)
-		a.status.reporter.setOrigin(s.Text)
+		a.session.Log.Warn("identity", "note", s.Text)
+		a.status.Reporter.SetOrigin(s.Text)
 	}
 	if s.Origin == election.Foreign {
 		return s, Permanent(errors.New(s.Text))
@@ -76,7 +76,7 @@ func (a *Agent) settle() (Settled, error) {
 // standDown stops what belongs to a void cluster or is another server's, before this
 // server hears of anybody: it must not rise, alone or among others.
 func (a *Agent) standDown(ctx context.Context) error {
-	return a.session.board.until(ctx, "the units of a node that must not run here to stop", func(ctx context.Context) error {
+	return a.session.Board.WaitFor(ctx, "the units of a node that must not run here to stop", func(ctx context.Context) error {
 		return errors.Join(a.Speaker.Stop(ctx), a.Directory.Stop(ctx), a.Kubernetes.StandDown(ctx))
 	})
 }

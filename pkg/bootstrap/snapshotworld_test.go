@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -43,7 +44,7 @@ func (s sizedSnapshots) Save(ctx context.Context, by string, restored time.Time)
 	}
 	defer d.saving.Add(-1)
 	one := member.Snapshot{Time: s.s.now(), By: by, SHA256: by + time.Now().String(), Restored: restored, Size: d.size}
-	if err := sleep(ctx, d.step); err != nil {
+	if err := session.Sleep(ctx, d.step); err != nil {
 		return one, err
 	}
 	d.saved.Add(1)
@@ -51,7 +52,7 @@ func (s sizedSnapshots) Save(ctx context.Context, by string, restored time.Time)
 }
 
 func (s sizedSnapshots) Fetch(ctx context.Context, from agent.Peer, one member.Snapshot) error {
-	if d := s.get().large; d != nil && sleep(ctx, d.step) != nil {
+	if d := s.get().large; d != nil && session.Sleep(ctx, d.step) != nil {
 		return ctx.Err()
 	}
 	return s.fakeSnapshots.Fetch(ctx, from, one)

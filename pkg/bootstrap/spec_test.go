@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
@@ -155,7 +156,7 @@ func newGrowing(t *testing.T) *world {
 func newFormed(t *testing.T) *world {
 	t.Helper()
 	w := newWorld(t, 1, 0)
-	c, err := parseSpec("growing", growing)
+	c, err := rollout.ParseSpec("growing", growing)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,11 +180,11 @@ func (w *world) apply(name string, yes bool, expected *uint64, changes ...string
 		}
 		text = changed
 	}
-	c, err := parseSpec("changed", text)
+	c, err := rollout.ParseSpec("changed", text)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	s, err := specOf(0, c)
+	s, err := rollout.SpecOf(0, c)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -233,7 +234,7 @@ func TestGrow(t *testing.T) {
 			t.Errorf("the agent of cp1 began %d times, expected again for the new revision", starts)
 		}
 		w.mu.Lock()
-		shown := w.book.configMaps[specMap].data
+		shown := w.book.configMaps[rollout.SpecConfigMap].data
 		w.mu.Unlock()
 		if shown["revision"] != "1" || !strings.Contains(shown["cluster.yaml"], "controlPlanes: 3") || len(shown) != 2 {
 			t.Errorf("in Kubernetes: %v", shown)

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
@@ -89,7 +90,7 @@ func TestTwin(t *testing.T) {
 		if inits, _ := w.ledger(); len(inits) > 0 {
 			t.Error("kubeadm init ran although a copy of this disk is in sight")
 		}
-		status := cp1.agent().session.board.read()
+		status := cp1.agent().session.Board.Read()
 		if !strings.Contains(status.Waiting, "also answers at 10.0.0.99: two servers run from copies of one disk") {
 			t.Errorf("phase %s waits for %q, problem %q", status.Phase, status.Waiting, status.Problem)
 		}
@@ -175,16 +176,16 @@ func TestElasticIPs(t *testing.T) {
 			n := &noting{testServer: s, cannotDrop: tt.cannotDrop}
 			s.health = make(chan bool)
 			a := quiet(Machine{Cluster: w.cluster, Network: n, Speaker: n, Health: s})
-			a.session.self.Device = s.device
-			a.routing = newRouting(a.session, routingDeps{Network: n, Speaker: n, Health: s, EtcdDiverged: func(context.Context) bool { return tt.want == nil }})
+			a.session.Self.Device = s.device
+			a.routing = routing.New(a.session, routing.Deps{Network: n, Speaker: n, Health: s, EtcdDiverged: func(context.Context) bool { return tt.want == nil }})
 			ctx, stop := context.WithCancel(t.Context())
 			done := make(chan struct{})
-			go func() { defer close(done); a.routing.elasticIPs.hold(ctx) }()
+			go func() { defer close(done); a.routing.ElasticIPs.Run(ctx) }()
 			for _, healthy := range tt.healthy {
 				s.health <- healthy
 				time.Sleep(4*WithdrawHead + WithdrawHead/2) // virtual: two attempts, each after the withdrawal's head start
 			}
-			problem := a.session.board.read().Problem
+			problem := a.session.Board.Read().Problem
 			stop()
 			<-done
 			if !slices.Equal(n.told, tt.want) || problem != tt.problem {
@@ -218,8 +219,8 @@ func TestLeftovers(t *testing.T) {
 			s.journal[step] = "done"
 		}
 		a := quiet(Machine{Cluster: w.cluster, Network: s, Speaker: fakeSpeaker{s}, Kubernetes: s, Journal: s})
-		a.session.self.Device = s.device
-		if err := a.routing.network.layRoutes(t.Context(), tt.void); err != nil {
+		a.session.Self.Device = s.device
+		if err := a.routing.Network.AddRoutes(t.Context(), tt.void); err != nil {
 			t.Fatal(err)
 		}
 		if got, _ := s.Addresses(); !slices.Equal(got, tt.want) {
@@ -258,13 +259,13 @@ func TestKubeVIPInPlaceOfTheSpeaker(t *testing.T) {
 			}
 			n := &noting{testServer: s, planned: true}
 			a := quiet(Machine{Cluster: w.cluster, Network: n, Speaker: n, Health: s, Kubernetes: s})
-			a.session.self.Device = s.device
+			a.session.Self.Device = s.device
 			ctx, stop := context.WithCancel(t.Context())
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				a.routing.elasticIPs.spawn(func() { a.routing.announcer.keep(ctx, true) })
-				a.routing.elasticIPs.hold(ctx)
+				a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
+				a.routing.ElasticIPs.Run(ctx)
 			}()
 			s.health <- tt.healthy
 			time.Sleep(time.Second) // virtual
@@ -287,7 +288,7 @@ func TestKubeVIPInPlaceOfTheSpeaker(t *testing.T) {
 			if strings.Join(told, " ") != tt.told {
 				t.Errorf("%s: the speaker was told %q, expected %q", tt.name, told, tt.told)
 			}
-			if problem := a.session.board.read().Problem; !strings.Contains(problem, tt.problem) || (problem != "") != (tt.problem != "") {
+			if problem := a.session.Board.Read().Problem; !strings.Contains(problem, tt.problem) || (problem != "") != (tt.problem != "") {
 				t.Errorf("%s: the problem is %q, expected %q", tt.name, problem, tt.problem)
 			}
 			stop()
@@ -309,10 +310,10 @@ func TestStrictFilterIsInTheJournal(t *testing.T) {
 		var journal bytes.Buffer
 		a := New(Machine{Cluster: w.cluster, Log: slog.New(slog.NewTextHandler(&journal, nil)), Notify: func(string) {}, Now: time.Now,
 			Network: s, Speaker: fakeSpeaker{s}, Health: s})
-		a.session.self.Device, a.session.self.Node.Private = s.device, s.address
+		a.session.Self.Device, a.session.Self.Node.Private = s.device, s.address
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { a.routing.elasticIPs.hold(ctx); done <- nil }()
+		go func() { a.routing.ElasticIPs.Run(ctx); done <- nil }()
 		for _, filter := range []string{"", strict, strict, "", strict} {
 			s.filter = filter
 			s.health <- true
@@ -351,13 +352,13 @@ func (g *tardyGossip) SetFlags(f Flags) {
 func TestFlagsAreNotOvertaken(t *testing.T) {
 	g := &tardyGossip{began: make(chan struct{}), release: make(chan struct{})}
 	a := quiet(Machine{})
-	a.session.fabric.Gossip = g
+	a.session.Fabric.Gossip = g
 	var both sync.WaitGroup
-	both.Go(func() { a.session.setFlags(func(f *Flags) { f.Sealed = true }) })
+	both.Go(func() { a.session.SetFlags(func(f *Flags) { f.Sealed = true }) })
 	<-g.began
 	second := make(chan struct{})
 	both.Go(func() {
-		a.session.setFlags(func(f *Flags) { f.ControlPlane = true })
+		a.session.SetFlags(func(f *Flags) { f.ControlPlane = true })
 		close(second)
 	})
 	select {
@@ -383,7 +384,7 @@ func TestVoteThatCannotBeWrittenIsNotAnswered(t *testing.T) {
 		w.mu.Unlock()
 		w.boot("cp2", "cp3")
 		pass(10 * time.Minute)
-		if d := w.named("cp2").agent().session.fence.read(); d.Phase != election.PhaseForming {
+		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseForming {
 			t.Errorf("3 votes decide, and cp1 could not write its own: %s", d.Phase)
 		}
 		if st := cp1.server().Status(t.Context()); st.Problem != "the fence cannot write its state, so it does not vote: the disk is full" {

@@ -14,7 +14,7 @@ import (
 // awaitProblem waits until a server says what it waits for.
 func (w *world) awaitProblem(name, text string) {
 	w.until(time.Minute, name+" to say "+text, func() error {
-		if st := w.named(name).agent().session.board.read(); !strings.Contains(st.Problem, text) {
+		if st := w.named(name).agent().session.Board.Read(); !strings.Contains(st.Problem, text) {
 			return fmt.Errorf("it says %+v", st)
 		}
 		return nil
@@ -69,36 +69,4 @@ func TestReplacesItselfLater(t *testing.T) {
 		w.boot("cp3")
 		w.formed(2*time.Minute, all...)
 	})
-}
-
-// Two machines with one hardware id: the one that lives keeps its place.
-func TestReplacesNobodyInSight(t *testing.T) {
-	var x absences
-	began := time.Now()
-	at := func(minutes int, insts ...string) {
-		var peers []Peer
-		for _, inst := range insts {
-			peers = append(peers, Peer{Inst: inst})
-		}
-		x.see(peers, began.Add(time.Duration(minutes)*time.Minute))
-	}
-	at(0, "a")
-	at(5, "a", "b")
-	at(6, "a")
-	at(7)
-	at(8, "a")
-	for _, c := range []struct {
-		inst    string
-		silent  time.Duration
-		inSight bool
-	}{
-		{"a", 0, true},                 // it was away for a minute
-		{"b", 14 * time.Minute, false}, // since the sixth
-		{"c", 20 * time.Minute, false}, // never seen: since the agent began
-	} {
-		silent, inSight := x.of(c.inst, began.Add(20*time.Minute))
-		if silent != c.silent || inSight != c.inSight {
-			t.Errorf("%s: silent for %s, in sight %t; expected %s, %t", c.inst, silent, inSight, c.silent, c.inSight)
-		}
-	}
 }

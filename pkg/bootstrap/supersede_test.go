@@ -29,7 +29,7 @@ func deadLeader(t *testing.T, w *world) {
 		}
 	}
 	pass(time.Minute)
-	if st := w.named("cp1").agent().session.board.read(); st.Phase != member.Initialising || w.named("cp1").NodeCA() == "" {
+	if st := w.named("cp1").agent().session.Board.Read(); st.Phase != member.Initialising || w.named("cp1").NodeCA() == "" {
 		t.Fatalf("cp1 is in phase %s", st.Phase)
 	}
 	w.powerOff("cp1")
@@ -50,7 +50,7 @@ func TestSupersede(t *testing.T) {
 				if s == old {
 					continue
 				}
-				if got := s.agent().session.board.read().Waiting; !strings.Contains(got, "bootstrap supersede --epoch 0 --confirm-dead "+old.state.Hardware.HW) {
+				if got := s.agent().session.Board.Read().Waiting; !strings.Contains(got, "bootstrap supersede --epoch 0 --confirm-dead "+old.state.Hardware.HW) {
 					t.Errorf("%s waits for %q", s.name, got)
 				}
 			}
@@ -61,7 +61,7 @@ func TestSupersede(t *testing.T) {
 				t.Fatalf("%q, %v", told, err)
 			}
 			pass(time.Minute)
-			if inits, _ := w.ledger(); len(inits) != 0 || cp2.agent().session.fence.read().Epoch != 0 {
+			if inits, _ := w.ledger(); len(inits) != 0 || cp2.agent().session.Fence.Decree().Epoch != 0 {
 				t.Fatal("a dry run was carried out")
 			}
 			if told, err = cp2.server().Supersede(t.Context(), true, order, ""); err != nil || !strings.HasPrefix(told[len(told)-1], "The vote has started; ") {
@@ -94,7 +94,7 @@ func (w *world) oldLeaderComesBack(t *testing.T) {
 	old := w.named("cp1")
 	w.boot("cp1")
 	pass(10 * time.Minute)
-	st := old.agent().session.board.read()
+	st := old.agent().session.Board.Read()
 	if st.Phase != member.Stopped || !old.down.Load() || !old.directoryDown.Load() || !strings.Contains(st.Problem, "which was superseded by an operator's order: cp2 leads epoch 1") {
 		t.Errorf("the old leader is in phase %s, stopped its units: %v, says %q", st.Phase, old.down.Load(), st.Problem)
 	}
@@ -180,7 +180,7 @@ func TestSupersedeSealed(t *testing.T) {
 		}
 		w.formed(10*time.Minute, "cp2")
 		for _, name := range []string{"w1", "w2"} {
-			if st := w.named(name).agent().session.board.read(); st.Phase != member.Stopped || !w.named(name).down.Load() {
+			if st := w.named(name).agent().session.Board.Read(); st.Phase != member.Stopped || !w.named(name).down.Load() {
 				t.Errorf("%s is in phase %s: %q", name, st.Phase, st.Problem)
 			}
 		}
@@ -207,7 +207,7 @@ func TestBuriedTakesNoPart(t *testing.T) {
 		}
 		w.formed(10*time.Minute, "cp1", "cp2", "cp3")
 		for range 2 {
-			st := clone.agent().session.board.read()
+			st := clone.agent().session.Board.Read()
 			if st.Phase != member.Stopped || st.Problem != why || !clone.down.Load() || !clone.directoryDown.Load() || clone.server() != nil {
 				t.Errorf("the clone is in phase %s, stopped its units: %v, says %q", st.Phase, clone.down.Load(), st.Problem)
 			}

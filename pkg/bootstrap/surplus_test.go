@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -19,7 +20,7 @@ func (w *world) settled(ready int, limit time.Duration) (waiting []string) {
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // virtual: synctest
 		waiting = nil
 		for _, s := range w.servers {
-			if s.agent() == nil || s.agent().session.board.read().Phase != member.Ready {
+			if s.agent() == nil || s.agent().session.Board.Read().Phase != member.Ready {
 				waiting = append(waiting, s.name)
 			}
 		}
@@ -128,13 +129,13 @@ func TestNoSurplus(t *testing.T) {
 func TestRemovalOfAnUnknownInstance(t *testing.T) {
 	m := member.Revoked{Inst: member.UnknownInst("w1"), HW: member.UnknownHW, Name: "w1"}
 	for role, want := range map[member.Role]bool{member.Worker: true, member.NoRole: true} {
-		told := strings.Join(removalTold(member.Removal{Member: m, Role: role}), "\n")
+		told := strings.Join(membership.DescribeRemoval(member.Removal{Member: m, Role: role}), "\n")
 		if got := strings.Contains(told, "its certificate remains valid"); got != want {
 			t.Errorf("role %q: %s", role, told)
 		}
 	}
 	m.HW = "1"
-	if told := removalTold(member.Removal{Member: m}); len(told) != 2 || !strings.Contains(told[0], "was already removed") {
+	if told := membership.DescribeRemoval(member.Removal{Member: m}); len(told) != 2 || !strings.Contains(told[0], "was already removed") {
 		t.Errorf("removed before: %q", told)
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -57,13 +60,13 @@ func TestNoStepTakesEtcdsQuorum(t *testing.T) {
 
 // slowFetch pulls images again before the upgrade begins, as after the kubelet has removed them.
 type slowFetch struct {
-	task
+	upkeep.Task
 	prepared int
 }
 
-func (s *slowFetch) prepare(ctx context.Context, _ string) error {
+func (s *slowFetch) Prepare(ctx context.Context, _ string) error {
 	if s.prepared++; s.prepared == 2 {
-		return sleep(ctx, 20*time.Minute)
+		return session.Sleep(ctx, 20*time.Minute)
 	}
 	return nil
 }
@@ -76,12 +79,12 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 		a := w.named("w1").agent()
 		host := a.Upkeep
 		host.Turns = noTurns{}
-		k := newUpkeep(a.session, upkeepDeps{Host: host, Health: a.Kubernetes, Turns: a.turns}).scheduler
-		slow, turn := &slowFetch{task: k.tasks[len(k.tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
+		k := upkeep.New(a.session, upkeep.Deps{Host: host, Health: a.Kubernetes, Turns: a.turns}).Scheduler
+		slow, turn := &slowFetch{Task: k.Tasks[len(k.Tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		var err error
 		for claimed := false; slow.prepared < 2; claimed = slow.prepared > 0 {
 			pass(time.Second)
-			_, err = k.approach(t.Context(), slow, turn, claimed)
+			_, err = k.Approach(t.Context(), slow, turn, claimed)
 		}
 		if err == nil || !strings.Contains(err.Error(), "the window opens at 2000-01-02") {
 			t.Errorf("after the window closed: %v", err)
@@ -124,7 +127,7 @@ func TestLedgerRemembersAServerThatDiedInItsTurn(t *testing.T) {
 		w.boot("w1")
 		w.does(allUpgraded)
 		pass(4 * time.Minute)
-		if ledger, _, err := (fakeAuthority{w.named("cp1")}).ConfigMap(t.Context(), turnsMap); err != nil || len(ledger) > 0 {
+		if ledger, _, err := (fakeAuthority{w.named("cp1")}).ConfigMap(t.Context(), turns.LedgerName); err != nil || len(ledger) > 0 {
 			t.Errorf("the ledger has %v, %v", ledger, err)
 		}
 	})
@@ -153,7 +156,7 @@ func TestAgentUpgradePassesTheSameGate(t *testing.T) {
 		done(3*time.Minute, "")
 		w.turns.overlay.Delete("w4")
 		done(6*time.Minute, "w2 w3 w4")
-		if said := w.named("cp1").agent().session.board.read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
+		if said := w.named("cp1").agent().session.Board.Read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
 			t.Errorf("cp1 says %q", said)
 		}
 		w.boot("cp3")
@@ -197,11 +200,11 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 	}
 	show("", "")
 	pass(rand.N(6 * time.Minute)) // its task becomes due while others take turns
-	for show(task, member.UpkeepWaiting); sleep(ctx, rand.N(5*time.Second)) == nil; {
-		all, err := w.named(name).agent().session.members(ctx)
+	for show(task, member.UpkeepWaiting); session.Sleep(ctx, rand.N(5*time.Second)) == nil; {
+		all, err := w.named(name).agent().session.MemberStatuses(ctx)
 		wait, yield := err != nil, false
 		for _, p := range all {
-			before := upkeepOrder(p, own) < 0
+			before := upkeep.Order(p, own) < 0
 			switch {
 			case p.Name == name:
 			case p.Time.IsZero(), p.Phase != member.Ready, p.Upkeep.Kubelet == "":
@@ -236,7 +239,7 @@ func TestUpkeepLeavesAScaleDownAlone(t *testing.T) {
 		w.order("v1.37.1")
 		w.says(6*time.Minute, "w1", "cordoned: true")
 		// On a worker nothing else writes this.
-		w.named("w1").agent().session.board.change(func(s *member.Status) { s.Spared = "it is surplus" })
+		w.named("w1").agent().session.Board.Update(func(s *member.Status) { s.Spared = "it is surplus" })
 		w.says(time.Minute, "w1", "upgrade waiting: it is leaving the cluster; cordoned: true")
 	})
 }

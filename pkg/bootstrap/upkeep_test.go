@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
@@ -25,7 +26,7 @@ type keptCluster struct {
 func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
 	t.Parallel()
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
-		c, err := parseSpec("five", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", 1))
+		c, err := rollout.ParseSpec("five", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +44,7 @@ func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
 func (w *keptCluster) save(upkeep cluster.Upkeep) {
 	w.t.Helper()
 	w.file.Spec.Upkeep = upkeep
-	s, err := specOf(0, w.file)
+	s, err := rollout.SpecOf(0, w.file)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func (w *keptCluster) does(want string) {
 func (w *keptCluster) says(after time.Duration, name, want string) {
 	w.t.Helper()
 	pass(after)
-	s := w.named(name).agent().session.board.read()
+	s := w.named(name).agent().session.Board.Read()
 	if got := fmt.Sprintf("%s %s: %s%s; cordoned: %t", s.Upkeep.Task, s.Upkeep.State, s.Upkeep.Detail, s.Snapshots.Problem, fakeUpkeep{w.named(name)}.get().cordoned); !strings.Contains(got, want) {
 		w.t.Fatalf("%s says %q, expected %q", name, got, want)
 	}
@@ -224,7 +225,7 @@ func TestAgentBeforeJoin(t *testing.T) {
 		w.named("w1").joinCA = w.named("cp1").caHash()
 		w.boot("w1")
 		w.formed(3*time.Minute, "w1")
-		if a := w.named("w1").agent().session.board.read().Agent; a.SHA256 != "new" {
+		if a := w.named("w1").agent().session.Board.Read().Agent; a.SHA256 != "new" {
 			t.Errorf("it joined with %+v", a)
 		}
 	})
@@ -301,7 +302,7 @@ func TestEtcdJoinsAnew(t *testing.T) {
 
 func TestWorkersGetNoKeyForS3(t *testing.T) {
 	whole := member.Spec{Text: growing + "  upkeep: {snapshots: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], s3: {endpoint: 'https://s3.example.net', bucket: b12, accessKeyID: a, secretAccessKey: sesame}}}\n"}
-	if less, _, err := narrow(whole); err != nil || strings.Contains(less.Text, "sesame") {
+	if less, _, err := rollout.RedactForWorker(whole); err != nil || strings.Contains(less.Text, "sesame") {
 		t.Errorf("%v\n%s", err, less.Text)
 	}
 }

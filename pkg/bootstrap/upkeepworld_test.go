@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -96,7 +97,7 @@ func (f fakeUpkeep) Begin(_ context.Context, to string) error {
 	return f.do("upgrade", func(u *upkept) { u.last = plan.UpgradeState{To: to, Stage: plan.UpgradeKubeadm} })
 }
 func (f fakeUpkeep) GoOn(ctx context.Context, _ plan.Node) error {
-	if err := sleep(ctx, time.Minute); err != nil {
+	if err := session.Sleep(ctx, time.Minute); err != nil {
 		return err
 	}
 	lost := false

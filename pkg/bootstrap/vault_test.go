@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/layout"
 )
@@ -51,12 +52,12 @@ func (w *world) shareEncryption() {
 		w.book.configMaps = map[string]versioned{}
 	}
 	if !w.sharesEncryption() {
-		w.book.configMaps[kubeadmConfig] = versioned{map[string]string{clusterConfiguration: encryptedCluster}, 1}
+		w.book.configMaps[session.KubeadmConfigMap] = versioned{map[string]string{session.KubeadmConfigKey: encryptedCluster}, 1}
 	}
 }
 
 func (w *world) sharesEncryption() bool {
-	return strings.Contains(w.book.configMaps[kubeadmConfig].data[clusterConfiguration], layout.Encryption)
+	return strings.Contains(w.book.configMaps[session.KubeadmConfigMap].data[session.KubeadmConfigKey], layout.Encryption)
 }
 
 func (v *vault) join(s *testServer, k encryption.Keys) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
@@ -221,7 +222,7 @@ func (s *testServer) Prepare(ctx context.Context, report func(member.Preparation
 		s.prepareFails--
 		return errors.New("swap is on")
 	}
-	return sleep(ctx, time.Second)
+	return session.Sleep(ctx, time.Second)
 }
 
 // now is this server's clock, which may be wrong and may jump.

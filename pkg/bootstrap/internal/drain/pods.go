@@ -1,6 +1,3 @@
-// Package drain evicts the pods of a node as kubectl drain does: it lists them once and waits
-// for those pods only. The server that is drained keeps a Progress. A control plane serves
-// each Round and keeps no state.
 package drain
 
 import (

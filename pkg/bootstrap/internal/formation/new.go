@@ -1,0 +1,54 @@
+package formation
+
+import (
+	"context"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// Deps are what the election, kubeadm init and kubeadm join need.
+type Deps struct {
+	Journal seam.Journal
+	CAs     seam.ClusterCAs
+	Kubeadm kubeadmRunner
+	Etcd    etcdVoter
+	Version versionInstaller
+	Servers func(context.Context) []member.Status
+}
+
+type kubeadmRunner interface {
+	session.NodeDisk
+	Init(ctx context.Context, n plan.Node) error
+	Join(ctx context.Context, n plan.Node, j plan.Join) error
+	JoinUnderway(ctx context.Context) (bool, error)
+	Resume(ctx context.Context) error
+}
+
+type etcdVoter interface {
+	Votes(ctx context.Context) (bool, error)
+}
+
+// versionInstaller installs the Kubernetes version that the cluster runs.
+type versionInstaller func(ctx context.Context, version string, controlPlane bool) error
+
+// Components are the components of this package.
+type Components struct {
+	Voter   *voter
+	Fitness *fitnessWatch
+	Server  *fenceServer
+	Node    *nodeBuilder
+}
+
+// New wires the components.
+func New(s *session.Session, d Deps) Components {
+	fitness := &fitnessWatch{Session: s, again: make(chan struct{}, 1)}
+	return Components{
+		Voter:   &voter{Session: s, cas: d.CAs, fitness: fitness},
+		Fitness: fitness,
+		Server:  &fenceServer{Session: s, servers: d.Servers},
+		Node:    &nodeBuilder{Session: s, journal: d.Journal, kubernetes: d.Kubeadm, cas: d.CAs, etcd: d.Etcd, installVersion: d.Version},
+	}
+}

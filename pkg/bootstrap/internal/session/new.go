@@ -1,0 +1,39 @@
+package session
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Deps are the adapters that every feature shares.
+type Deps struct {
+	Cluster cluster.Cluster
+	Log     *slog.Logger
+	Now     func() time.Time
+	Notify  func(status string) // systemd's STATUS=
+	Tell    func(member.Notice) // called when a phase begins; it must not block
+
+	Host      seam.Host
+	Clock     seam.Clock
+	Journal   seam.Journal
+	Directory seam.Directory
+	Authority seam.Authority
+	TPM       seam.TPM
+	Disk      NodeDisk
+}
+
+// New returns the session of one run of the agent.
+func New(d Deps) *Session {
+	s := &Session{Cluster: d.Cluster, Log: d.Log, Now: d.Now, Board: newBoard(d.Log, d.Notify, d.Now), Absences: &absences{}, disk: d.Disk}
+	s.Board.entered = func() { d.Tell(member.NoticeOf(d.Cluster.Metadata.Name, s.Board.Read())) }
+	s.Directory = &LocalDirectory{Session: s, DB: d.Directory, Authority: d.Authority, Changed: make(chan struct{}, 1)}
+	s.Registration = &registration{Session: s, journal: d.Journal, Enroller: &Enroller{Session: s, tpm: d.TPM}}
+	s.Clocks = &clocks{Session: s, own: d.Clock}
+	s.Preparation = &hostPreparation{Session: s, host: d.Host, Done: make(chan struct{})}
+	s.ControlPlaneLock = &ControlPlaneLock{Session: s}
+	return s
+}

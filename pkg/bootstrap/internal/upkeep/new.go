@@ -1,0 +1,70 @@
+package upkeep
+
+import (
+	"context"
+	"net/netip"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// Deps are what maintaining a running cluster needs.
+type Deps struct {
+	Host         seam.Upkeep
+	Certificates seam.Certificates // nil renews nothing
+	CAs          seam.ClusterCAs
+	Names        seam.ServerNames
+	Encryption   seam.Encryption
+	Revisions    seam.Revisions
+	Health       upkeepHealth
+	Turns        turns.Components
+	Servers      func(context.Context) []member.Status
+	// SuspendIPs withdraws this server's Elastic IPs until resume is called.
+	SuspendIPs func(context.Context) (resume func())
+	// AgentOnTrial reports whether a new agent is in its trial period.
+	AgentOnTrial func() bool
+}
+
+// upkeepHealth reports the health of this node, its API server and etcd.
+type upkeepHealth interface {
+	NodeState(ctx context.Context, name string) (plan.NodeState, error)
+	Healthy(ctx context.Context) error
+	EtcdMembers(ctx context.Context) ([]plan.EtcdMember, error)
+	EtcdHas(ctx context.Context, node string, address netip.Addr) (bool, error)
+}
+
+// Components are the components of this package.
+type Components struct {
+	Scheduler    *Scheduler
+	Certificates *CertificateRenewer
+	CAs          *caRenewal
+	Snapshots    *Snapshotter
+	Encryption   *encryptionServer
+}
+
+// New wires the components.
+func New(s *session.Session, d Deps) Components {
+	host, server := d.Host, d.Turns.Service
+	status := &upkeepStatus{Session: s, upgrades: host.Upgrades}
+	c := Components{
+		Certificates: &CertificateRenewer{Session: s, certificates: d.Certificates, cas: d.CAs, names: d.Names, revisions: d.Revisions, agentOnTrial: d.AgentOnTrial},
+		CAs:          &caRenewal{Session: s, cas: host.CAs, server: server},
+		Snapshots:    &Snapshotter{Session: s, store: host.Snapshots, etcd: host.Etcd, quorum: d.Health, server: server, servers: d.Servers},
+		Encryption:   &encryptionServer{Session: s, encryption: d.Encryption},
+	}
+	c.Scheduler = &Scheduler{
+		Session: s, turns: host.Turns, status: status, kubernetes: d.Health, server: server,
+		suspendIPs: d.SuspendIPs, gate: d.Turns.Gate, drainer: drain.New(s, server),
+		Tasks: []Task{
+			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates},
+			c.CAs,
+			&defrag{Session: s, status: status, etcd: host.Etcd, hands: host.Defragmenter},
+			&reboot{Session: s, status: status, system: host.System},
+		},
+	}
+	return c
+}

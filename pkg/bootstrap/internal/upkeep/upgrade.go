@@ -1,0 +1,116 @@
+package upkeep
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// kubernetesUpgrade is the task of running the version that the cluster's spec orders.
+type kubernetesUpgrade struct {
+	*session.Session
+	status    *upkeepStatus
+	programs  seam.Programs
+	upgrades  seam.Upgrades
+	snapshots *Snapshotter
+	renewer   *CertificateRenewer
+	fetched   bool // another order starts another run of the agent
+}
+
+func (*kubernetesUpgrade) kind() member.Task { return member.TaskUpgrade }
+
+// space is what kubeadm writes.
+func (u *kubernetesUpgrade) space(context.Context) (path string, bytes int64) {
+	if s, ok := u.upgrades.(interface{ SpaceNeeded() (string, int64) }); ok {
+		return s.SpaceNeeded()
+	}
+	return layout.KubeletData, 0
+}
+
+// MustChange says whether a program of some version has to become the ordered one. An order
+// outlives its day, so a newer one that a person installed stays.
+func MustChange(runs string, c cluster.Cluster, last plan.UpgradeState) bool {
+	is, known := plan.ParseVersion(runs)
+	to, _ := plan.ParseVersion(c.Spec.Kubernetes.Version)
+	ours := last.To == runs || len(c.ProgramsOf(runs)) > 0
+	return known && is != to && (is.Compare(to) < 0 || ours && is.Minor == to.Minor)
+}
+
+func (u *kubernetesUpgrade) due(ctx context.Context) (string, error) {
+	order, ordered := plan.UpgradeOf(u.Cluster)
+	last, err := u.upgrades.Last()
+	kubelet, apiServer, unknown := u.upgrades.Versions(ctx)
+	switch err = errors.Join(err, unknown); {
+	case err != nil:
+		return "", err
+	case !ordered || !MustChange(kubelet, u.Cluster, last) && !MustChange(apiServer, u.Cluster, last):
+		if last.Stage == plan.UpgradeReturned { // that version may be ordered again
+			err = u.upgrades.Forget()
+		}
+		return "", err
+	case last.Stage == plan.UpgradeReturned && last.To == order.Version:
+		u.status.set(ctx, member.TaskUpgrade, member.UpkeepRolledBack)
+		return "", fmt.Errorf("%s; apply another version, or see docs/runbook.md, \"Upkeep does not go on\"", last.Why)
+	case !u.fetched:
+		u.status.set(ctx, member.TaskUpgrade, member.UpkeepFetching)
+		err = u.programs.Fetch(ctx, order)
+		u.fetched = err == nil
+	}
+	return order.Version, err
+}
+
+func (u *kubernetesUpgrade) Prepare(ctx context.Context, version string) error {
+	// The kubelet may have removed unused images while this server waited.
+	order, _ := plan.UpgradeOf(u.Cluster)
+	last, err := u.upgrades.Last()
+	if err = cmp.Or(err, u.programs.Fetch(ctx, order)); err == nil && last.To == version {
+		err = u.upgrades.Forget()
+	}
+	if err != nil || !u.IsControlPlane() {
+		return err
+	}
+	if u.renewer.due() { // kubeadm reads admin.conf once, and fails if that ends while it runs
+		return errors.New("its certificates are renewed first")
+	}
+	if err := u.snapshots.EnsureFresh(ctx, 10*time.Minute); err != nil {
+		return fmt.Errorf("it needs a fresh snapshot of etcd: %w", err)
+	}
+	return nil
+}
+
+var upgradeStages = map[plan.UpgradeStage]string{
+	plan.UpgradeKubeadm: "kubeadm upgrade runs; journalctl -u kubeadm-upgrade shows how far",
+	plan.UpgradeKubelet: "the new kubelet is on trial, and has to stay Ready for a minute",
+	plan.UpgradeFinish:  "it cleans up; a control plane whose etcd was upgraded restarts that once more",
+	plan.UpgradeBack:    "it is being rolled back",
+}
+
+func (u *kubernetesUpgrade) carryOut(ctx context.Context, version string) (string, bool, error) {
+	for {
+		last, err := u.upgrades.Last()
+		switch {
+		case err != nil:
+		case last.To != version:
+			err = u.upgrades.Begin(ctx, version)
+		case last.Stage == plan.UpgradeDone:
+			return fmt.Sprintf("upgraded from %s to %s", last.From, last.To), false, nil
+		case last.Stage == plan.UpgradeReturned:
+			return fmt.Sprintf("rolled back from %s: %s", last.To, last.Why), true, nil
+		default:
+			u.status.say(upgradeStages[last.Stage])
+			err = u.upgrades.GoOn(ctx, u.Self.Node)
+		}
+		if err != nil {
+			return "", false, err
+		}
+	}
+}

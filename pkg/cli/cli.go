@@ -35,6 +35,7 @@ type Command struct {
 	Args          string // for the line Usage, where Help does not begin with one
 	Help          string
 	Hidden        bool     // from the list of commands
+	Section       string   // the title above it in that list, if any; see InSection
 	Words         int      // how many arguments that are no flags it takes at most
 	Choices       []string // what they may be, for shells
 	Root          string   // why it needs root; empty: it does not
@@ -42,6 +43,16 @@ type Command struct {
 	// default or json.
 	Flags func(*flag.FlagSet) Run
 	Group *Program // its own commands, in place of Flags
+}
+
+// InSection returns copies of the commands with Section set to title. A program's help
+// lists its commands in order, so those of one section must be adjacent.
+func InSection(title string, commands ...Command) []Command {
+	commands = slices.Clone(commands)
+	for i := range commands {
+		commands[i].Section = title
+	}
+	return commands
 }
 
 // Run runs a command; words are its arguments that are no flags.
@@ -102,7 +113,7 @@ func (p Program) has(command string) bool {
 
 func (p Program) run(ctx context.Context, args []string, s Streams) error {
 	if len(args) == 0 {
-		return Exit(Usage, fmt.Errorf("a command is missing; %s --help lists them", p.Name))
+		return Exit(Usage, fmt.Errorf("missing command; see %s --help", p.Name))
 	}
 	if slices.Contains([]string{"help", "-h", "--help"}, args[0]) {
 		if len(args) > 1 && p.has(args[1]) {
@@ -120,16 +131,23 @@ func (p Program) run(ctx context.Context, args []string, s Streams) error {
 			return c.run(ctx, p.Name+" "+c.Name, args[1:], s)
 		}
 	}
-	return Exit(Usage, fmt.Errorf("unknown command %q; %s --help lists them", args[0], p.Name))
+	return Exit(Usage, fmt.Errorf("unknown command %q; see %s --help", args[0], p.Name))
 }
 
-// help lists the commands.
+// help lists the commands, with a title wherever a section starts.
 func (p Program) help(w io.Writer) {
 	fmt.Fprint(w, p.Intro)
-	for _, c := range p.Commands {
-		if !c.Hidden {
-			fmt.Fprintf(w, "  %-*s %s\n", p.Width, c.Name, c.Summary)
+	listed := slices.DeleteFunc(slices.Clone(p.Commands), func(c Command) bool { return c.Hidden })
+	section := ""
+	for i, c := range listed {
+		if c.Section != section && i > 0 {
+			fmt.Fprintln(w)
 		}
+		if c.Section != section && c.Section != "" {
+			fmt.Fprintf(w, "%s:\n", c.Section)
+		}
+		section = c.Section
+		fmt.Fprintf(w, "  %-*s %s\n", p.Width, c.Name, c.Summary)
 	}
 	fmt.Fprint(w, p.End)
 }
@@ -146,19 +164,19 @@ func (c Command) run(ctx context.Context, name string, args []string, s Streams)
 	}
 	if o := set.Lookup("o"); err == nil && o != nil {
 		if s.JSON = o.Value.String() == "json"; !s.JSON && o.Value.String() != o.DefValue {
-			err = fmt.Errorf("-o %q: expected %s or json", o.Value, o.DefValue)
+			err = fmt.Errorf("invalid -o %q: expected %s or json", o.Value, o.DefValue)
 		}
 	}
 	switch {
 	case err != nil:
 		err = Wrong(err)
 	case c.Root != "" && os.Geteuid() != 0:
-		err = Exit(Permission, fmt.Errorf("%s: run it as root", c.Root))
+		err = Exit(Permission, fmt.Errorf("must be run as root: %s", c.Root))
 	default:
 		err = run(ctx, s, words)
 	}
 	if wrong := (wrongLine{}); errors.As(err, &wrong) {
-		err = Exit(Usage, fmt.Errorf("%w; %s --help shows its flags", err, name))
+		err = Exit(Usage, fmt.Errorf("%w; see %s --help", err, name))
 	}
 	return err
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -52,7 +53,7 @@ func TestRun(t *testing.T) {
 		{"help on do", 0, help, ""},
 		{"on help do", 0, help, ""},
 		{"help undo", 0, list, ""},
-		{"undo", Usage, "", "prog: unknown command \"undo\"; prog --help lists them\n"},
+		{"undo", Usage, "", "prog: unknown command \"undo\"; see prog --help\n"},
 		{"do", 0, "[] false false\n", ""},
 		{"do x", 0, "[x] false false\n", ""},
 		{"do x --yes", 0, "[x] true false\n", ""},
@@ -60,20 +61,46 @@ func TestRun(t *testing.T) {
 		{"do --ca x", 0, "[] false false\n", ""},
 		{"do --ca x y", 0, "[y] false false\n", ""},
 		{"do x --help", 0, help, ""},
-		{"do x y", Usage, "", "prog do: unexpected argument \"y\"; prog do --help shows its flags\n"},
-		{"do --no x", Usage, "", "prog do: flag provided but not defined: -no; prog do --help shows its flags\n"},
-		{"do -o yaml", Usage, "", "prog do: -o \"yaml\": expected text or json; prog do --help shows its flags\n"},
-		{"do --ca wrong", Usage, "", "prog do: it is wrong; prog do --help shows its flags\n"},
+		{"do x y", Usage, "", "prog do: unexpected argument \"y\"; see prog do --help\n"},
+		{"do --no x", Usage, "", "prog do: flag provided but not defined: -no; see prog do --help\n"},
+		{"do -o yaml", Usage, "", "prog do: invalid -o \"yaml\": expected text or json; see prog do --help\n"},
+		{"do --ca wrong", Usage, "", "prog do: it is wrong; see prog do --help\n"},
 		{"do --ca kind", Config, "", "prog do: it is a kind\n"},
 		{"do --ca silent", Data, "", ""},
-		{"on", Usage, "", "prog on: a command is missing; prog on --help lists them\n"},
+		{"on", Usage, "", "prog on: missing command; see prog on --help\n"},
 		{"on do x", 0, "[x] false false\n", ""},
-		{"on do x y", Usage, "", "prog on: unexpected argument \"y\"; prog on do --help shows its flags\n"},
+		{"on do x y", Usage, "", "prog on: unexpected argument \"y\"; see prog on do --help\n"},
 	} {
 		var out, talk bytes.Buffer
 		code := program().Run(t.Context(), strings.Fields(test.line), Streams{Out: &out, Err: &talk})
 		if code != test.code || !strings.HasPrefix(out.String(), test.out) || out.Len() > 0 && test.out == "" || talk.String() != test.err {
 			t.Errorf("prog %s: exit code %d, %q, %q; want %d, %q, %q", test.line, code, &out, &talk, test.code, test.out, test.err)
 		}
+	}
+}
+
+func TestHelpSections(t *testing.T) {
+	p := Program{Intro: "Intro.\n\n", End: "\nEnd.\n", Width: 4, Commands: slices.Concat(
+		InSection("Secret", Command{Name: "man", Hidden: true}),
+		InSection("Inspect", Command{Name: "get", Summary: "show one"}, Command{Name: "list", Summary: "show all"}),
+		InSection("Change", Command{Name: "set", Summary: "change one"}),
+		[]Command{{Name: "misc", Summary: "has no section"}},
+	)}
+	const want = `Intro.
+
+Inspect:
+  get  show one
+  list show all
+
+Change:
+  set  change one
+
+  misc has no section
+
+End.
+`
+	var out bytes.Buffer
+	if code := p.Run(t.Context(), []string{"--help"}, Streams{Out: &out, Err: &out}); code != 0 || out.String() != want {
+		t.Errorf("exit code %d, got:\n%swant:\n%s", code, &out, want)
 	}
 }

@@ -13,7 +13,7 @@ func writeAdmissions(w io.Writer, servers []member.Status) {
 	open := openAdmissions(servers)
 	const most = 4 // a console has 24 lines
 	for _, a := range open[:min(most, len(open))] {
-		text := fmt.Sprintf("%s may join by %s", a.Fingerprint, a.By)
+		text := fmt.Sprintf("%s can join by %s", a.Fingerprint, a.By)
 		if a.Worker {
 			text += ", as a worker"
 		}
@@ -23,10 +23,10 @@ func writeAdmissions(w io.Writer, servers []member.Status) {
 		if a.HW != "" {
 			text += " (hardware " + a.HW + ")"
 		}
-		fmt.Fprintln(w, "open admission:", oneLine(text))
+		fmt.Fprintln(w, "pending admission:", oneLine(text))
 	}
 	if len(open) > most {
-		fmt.Fprintf(w, "At least %d more admissions are open; bootstrap status -o json lists them.\n", len(open)-most)
+		fmt.Fprintf(w, "At least %d more admissions are pending (see bootstrap status -o json).\n", len(open)-most)
 	}
 }
 

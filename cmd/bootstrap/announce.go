@@ -12,31 +12,31 @@ import (
 	"github.com/mustermetal/muster/pkg/machine"
 )
 
-const announceHelp = `bootstrap announce is the BGP speaker: it announces to the top-of-rack routers
-the Elastic IPs, while they are on lo and this server's API server is healthy, and the
-addresses of Services that this server can serve.
-muster-announce.service starts it; the agent writes its plan.
+const announceHelp = `bootstrap announce runs the BGP speaker. It announces Elastic IPs to the top-of-rack routers
+while they are assigned to lo and the local API server is healthy. It also announces the
+addresses of the Services that this server can serve.
+It runs in muster-announce.service, from a plan that the agent writes.
 
 Usage: bootstrap announce [flags]
 
 Examples:
-  systemctl status muster-announce       # what it announces, and its sessions
-  systemctl kill -s HUP muster-announce  # read the plan again
-  journalctl -u muster-announce          # when a session came or went, and why
+  systemctl status muster-announce       # show announced addresses and BGP sessions
+  systemctl kill -s HUP muster-announce  # reload the plan
+  journalctl -u muster-announce          # show when sessions went up or down, and why
 
-Exit codes: 0 stopped, 1 failed (start it again), 69 the agent has not written a plan yet,
-78 the plan is wrong.
+Exit codes: 0 stopped, 1 failed (restart it), 69 the agent has not written a plan yet,
+78 invalid plan.
 `
 
 // announceCommand runs the BGP speaker until it is told to stop. SIGHUP makes it
 // read its plan again.
 var announceCommand = cli.Command{
 	Name: "announce", Help: announceHelp,
-	Summary: "announce Elastic IPs and Services to the top-of-rack routers (muster-announce.service)",
+	Summary: "announce Elastic IPs and Services over BGP (muster-announce.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		config := set.String("config", layout.AnnouncePlan, "the `file` with the plan, written by the agent: what to announce to whom")
-		socket := set.String("socket", layout.AnnounceSock, "the `path` of the socket for the agent")
-		debug := set.Bool("debug", false, "log every change of a session")
+		config := set.String("config", layout.AnnouncePlan, "the plan `file` written by the agent, with the addresses and BGP peers")
+		socket := set.String("socket", layout.AnnounceSock, "the `path` of the socket that the agent connects to")
+		debug := set.Bool("debug", false, "log every BGP session state change")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			hangup, reload := make(chan os.Signal, 1), make(chan struct{}, 1)
 			signal.Notify(hangup, syscall.SIGHUP)

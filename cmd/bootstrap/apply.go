@@ -19,35 +19,35 @@ import (
 )
 
 const applyHelp = `bootstrap apply applies a changed cluster file to a running cluster. Run it on any control
-plane. FILE is your cluster file, without the secret; files that it refers to, such as
-add-ons, must be beside it. A lock file beside it pins the agent and Kubernetes: another
-kubernetes.version upgrades the cluster, one server after the other.
+plane. FILE is your cluster file, without the secret. Files that it references, such as
+add-ons, are resolved relative to it. A lock file in the same directory pins the agent and
+Kubernetes. Changing kubernetes.version upgrades the cluster, one server at a time.
 
-It compares FILE with the newest revision of the spec, and shows for every changed field
-whether running servers adopt it, whether it applies only to servers that boot with new
-user-data, or whether a running cluster cannot adopt it. In the last case nothing is applied.
+The command compares FILE with the latest revision of the spec. For each changed field, it
+shows whether the change applies to running servers, applies only to servers that boot with new
+user-data, or is not supported in a running cluster. If any change is unsupported, nothing is
+applied.
 
-With --yes FILE becomes the next revision. Every server saves it, and restarts its agent if
-that changes anything there. bootstrap status shows which servers still run an older revision,
-and why. Kubernetes and the routers are not affected, unless the command says that servers
-will leave or be upgraded.
+With --yes, FILE becomes the next revision. Each server saves it, and restarts its agent if the
+change affects that server. bootstrap status shows which servers are still on an older
+revision, and why. Kubernetes and the routers are not affected, unless the output reports that
+servers will be removed or upgraded.
 
---revision N protects you from overwriting somebody else's change: look first, then apply
-with the number that was shown.
+To avoid overwriting a concurrent change, do a dry run first, then pass the revision that it
+printed to --revision.
 
-Without --yes it only shows what would happen.
+Without --yes, this is a dry run.
 
 Usage: bootstrap apply -f FILE|- [--revision N] [--yes] [-o text|json]
 
 Examples:
-  bootstrap apply -f cluster.yaml               # what would change
+  bootstrap apply -f cluster.yaml               # preview the changes
   bootstrap apply -f cluster.yaml --revision 3 --yes
   ssh cp1 bootstrap apply -f - < cluster.yaml
   bootstrap apply -f cluster.yaml -o json | jq -e '.effect != "new-cluster"'
 
-Exit codes: 0 done, or nothing differs, 1 failed (run it again), 64 wrong command line, 65
-the file is wrong, 69 the agent or the directory does not answer, 77 refused, with the
-reason, or not root.
+Exit codes: 0 success or no changes, 1 failed (retry), 64 usage error, 65 invalid cluster file,
+69 the agent or the directory is unavailable, 77 refused or not root.
 `
 
 // applyAct is what apply asks for (docs/formats.md).
@@ -88,7 +88,7 @@ var applyCommand = cli.Command{
 		var o applyOptions
 		o.flags(set)
 		set.StringVar(&o.file, "f", "", "the cluster `file`, or - for standard input")
-		set.Int64Var(&o.revision, "revision", -1, "the `revision` that you compared with; refuse if it is no longer the newest")
+		set.Int64Var(&o.revision, "revision", -1, "apply only if this `revision` is still the latest")
 		set.String("o", "text", "the output `format`: text or json")
 		return o.run
 	},
@@ -96,7 +96,7 @@ var applyCommand = cli.Command{
 
 func (o *applyOptions) run(ctx context.Context, s cli.Streams, _ []string) error {
 	if o.file == "" {
-		return cli.Wrong(errors.New("-f is missing: the cluster file, or - for standard input"))
+		return cli.Wrong(errors.New("-f is required: specify the cluster file, or - for standard input"))
 	}
 	act := applyAct{}
 	if o.revision >= 0 {
@@ -130,17 +130,17 @@ func readShared(in io.Reader, file string) (string, error) {
 	} else {
 		f, err := os.Open(file)
 		if err != nil {
-			return "", cli.Exit(cli.Data, fmt.Errorf("reading the cluster file: %w", err))
+			return "", cli.Exit(cli.Data, fmt.Errorf("cannot read the cluster file: %w", err))
 		}
 		defer f.Close()
 		in = f
 	}
 	data, err := io.ReadAll(io.LimitReader(in, cluster.SpecMax+1))
 	if err != nil {
-		return "", fmt.Errorf("reading the cluster file: %w", err)
+		return "", fmt.Errorf("cannot read the cluster file: %w", err)
 	}
 	if bytes.Contains(cluster.Text(data), []byte(cluster.Hidden)) {
-		return "", cli.Exit(cli.Data, fmt.Errorf("%s has %s, a placeholder for a password that was hidden when the cluster file was printed: put the password back", name, cluster.Hidden))
+		return "", cli.Exit(cli.Data, fmt.Errorf("%s contains the placeholder %s, which hides a password in printed cluster files: replace it with the real password", name, cluster.Hidden))
 	}
 	beside, problems := besides(file)
 	c, more := cluster.ParseSpec(name, data, beside)
@@ -153,7 +153,7 @@ func readShared(in io.Reader, file string) (string, error) {
 		return "", err
 	}
 	if len(text) > cluster.SpecMax || len(data) > cluster.SpecMax {
-		return "", cli.Exit(cli.Data, fmt.Errorf("%s has more than %d bytes, including the files that it refers to: give add-ons a url and a sha256", name, cluster.SpecMax))
+		return "", cli.Exit(cli.Data, fmt.Errorf("%s exceeds %d bytes, including the files that it references: specify add-ons by url and sha256 instead", name, cluster.SpecMax))
 	}
 	return string(text), nil
 }
@@ -178,9 +178,9 @@ func besides(file string) (cluster.Beside, []cluster.Problem) {
 func revisionText(r revisionReply) string {
 	var b bytes.Buffer
 	if r.Effect == "" {
-		fmt.Fprintf(&b, "Nothing differs from revision %d, the cluster's newest.\n", r.Was)
+		fmt.Fprintf(&b, "No changes from the latest revision (%d).\n", r.Was)
 	} else {
-		fmt.Fprintf(&b, "The cluster has revision %d of the spec. What differs:\n", r.Was)
+		fmt.Fprintf(&b, "Changes from spec revision %d:\n", r.Was)
 		b.WriteString(change.Text(r.Changes))
 	}
 	for _, sentence := range r.Next {
@@ -189,9 +189,9 @@ func revisionText(r revisionReply) string {
 	switch {
 	case r.Is == r.Was:
 	case r.Done:
-		fmt.Fprintf(&b, "Revision %d is saved: bootstrap status shows which servers have adopted it.\n", r.Is)
+		fmt.Fprintf(&b, "Saved revision %d. Run bootstrap status to follow the rollout.\n", r.Is)
 	default:
-		fmt.Fprintf(&b, "Nothing was done: add --revision %d --yes to do it.\n", r.Was)
+		fmt.Fprintf(&b, "Dry run: nothing was changed. Add --revision %d --yes to proceed.\n", r.Was)
 	}
 	return b.String()
 }

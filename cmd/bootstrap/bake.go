@@ -18,10 +18,10 @@ import (
 	"github.com/mustermetal/muster/units"
 )
 
-const bakeHelp = `bootstrap bake installs itself, its units and the Kubernetes binaries into the root
-file system of a server image, and checks that the image has no server's identity.
-It enables nothing and writes no secret: that comes with the user-data. With --user-data
-that is baked in too: the image then belongs to one cluster, and contains its secret.
+const bakeHelp = `bootstrap bake installs the agent, its systemd units and the Kubernetes binaries into the root
+file system of a server image, and checks that the image contains no server identity.
+It does not enable any unit or write any secret; the user-data does that at boot. --user-data
+bakes in the user-data too. The image is then tied to one cluster and contains its secret.
 
 Usage: bootstrap bake --root DIR [--artifacts DIR] [--lock FILE [--from DIR]] [--user-data DIR]
        [--agent FILE] [--prefix DIR] [--clean] [--force]
@@ -29,32 +29,31 @@ Usage: bootstrap bake --root DIR [--artifacts DIR] [--lock FILE [--from DIR]] [-
 
 Examples:
   bootstrap bake --root /mnt/image --artifacts ./artifacts
-  bootstrap bake --root /mnt/image --clean     # and remove what a first boot recreates
-  bootstrap bake --root /mnt/image --lock cluster.lock.yaml               # from the mirrors
-  bootstrap bake --root /mnt/image --lock cluster.lock.yaml --from mirror # from a directory
-  bootstrap bake --root /mnt/image --lock cluster.lock.yaml --verify      # only look
+  bootstrap bake --root /mnt/image --clean     # also remove files that the first boot recreates
+  bootstrap bake --root /mnt/image --lock cluster.lock.yaml               # download from mirrors
+  bootstrap bake --root /mnt/image --lock cluster.lock.yaml --from mirror # copy from a directory
+  bootstrap bake --root /mnt/image --lock cluster.lock.yaml --verify      # verify only
   userdata render --format dir --output-dir tree && bootstrap bake --root /mnt/image --user-data tree
 
-The directory of --artifacts contains kubeadm, kubelet, kubectl, containerd, ctr,
-containerd-shim-runc-v2, optionally crictl and runc, and the CNI plugins in cni/, all as
-executable binaries.
+The --artifacts directory must contain these executables: kubeadm, kubelet, kubectl, containerd,
+ctr, containerd-shim-runc-v2, and the CNI plugins in cni/. crictl and runc are optional.
 
-With --lock, the files that the lock file pins are verified and stored unchanged in
+With --lock, the files pinned in the lock file are verified and stored unchanged in
 PREFIX/share/muster/artifacts. Servers whose user-data has the same pins install them from
-there and need no mirror. Files that are there already are not downloaded again; files that
-are no longer pinned are removed. --from reads a directory with the layout of userdata lock
---from. The archive of userdata lock --images is found beside the lock file.
+there and need no mirror. Existing files are not downloaded again, and files that are no longer
+pinned are removed. --from reads a directory with the same layout as for userdata lock --from.
+The archive from userdata lock --images must be in the same directory as the lock file.
 
-With --verify nothing is written. It lists each identity that remains, and each file that
-is missing, damaged or not pinned by the lock file.
+--verify writes nothing. It lists any remaining server identity, and each file that is missing,
+corrupt or not pinned in the lock file.
 
-Binaries are installed below /usr/local, or below /opt with --prefix, for images whose /usr
-is read-only, such as Flatcar's. The user-data must have the same prefix: userdata render
-has --prefix too, and uses /opt for ignition by default.
+Binaries are installed under /usr/local. For images with a read-only /usr, such as Flatcar, use
+--prefix /opt. The user-data must use the same prefix: userdata render also has a --prefix
+flag, which defaults to /opt for ignition.
 
-Exit codes: 0 done or nothing to do, 1 failed, 64 wrong command line, 65 the image has a
-server's identity and nothing was written, or the lock file is wrong or pins another agent,
-or --verify found something.
+Exit codes: 0 success or no changes, 1 failed, 64 usage error, 65 the image contains a server
+identity (nothing was written), the lock file is invalid or pins a different agent, or --verify
+found a problem.
 `
 
 // bakeOptions are the flags of the command.
@@ -71,26 +70,26 @@ var bakeCommand = cli.Command{
 	Summary: "install the agent, units and binaries into an image",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var o bakeOptions
-		set.StringVar(&o.prefix, "prefix", string(layout.Local), "the `directory` to install binaries below: /usr/local or /opt")
+		set.StringVar(&o.prefix, "prefix", string(layout.Local), "the `directory` to install binaries under: /usr/local or /opt")
 		set.StringVar(&o.Root, "root", "", "the `directory` with the image's root file system")
 		set.StringVar(&o.Artifacts, "artifacts", "", "the `directory` with kubeadm, kubelet, kubectl, containerd, ... and cni/")
-		set.StringVar(&o.lock, "lock", "", "the lock `file` whose artifacts to store in the image, for servers to install")
-		set.StringVar(&o.from, "from", "", "read them from this `directory` instead of their URLs; with --lock")
-		set.StringVar(&o.UserData, "user-data", "", "the `directory` that userdata render --format dir made, to install and enable")
-		set.StringVar(&o.Agent, "agent", "", "the bootstrap `binary` to install (default: this one)")
-		set.BoolVar(&o.Clean, "clean", false, "remove the identity that a server recreates at its first boot")
-		set.BoolVar(&o.Force, "force", false, "bake even if the image has a server's identity")
-		set.BoolVar(&o.verify, "verify", false, "write nothing; compare the image with the lock file, and look for identities")
+		set.StringVar(&o.lock, "lock", "", "store the artifacts pinned in this lock `file` in the image")
+		set.StringVar(&o.from, "from", "", "with --lock, read artifacts from this `directory` instead of downloading them")
+		set.StringVar(&o.UserData, "user-data", "", "install and enable the user-data in this `directory` (from userdata render --format dir)")
+		set.StringVar(&o.Agent, "agent", "", "the bootstrap `binary` to install (default: the running binary)")
+		set.BoolVar(&o.Clean, "clean", false, "remove identity files that a server recreates on first boot")
+		set.BoolVar(&o.Force, "force", false, "bake even if the image contains a server identity")
+		set.BoolVar(&o.verify, "verify", false, "only verify the image against the lock file and check for server identities")
 		return o.run
 	},
 }
 
 func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error {
 	if o.Root == "" {
-		return cli.Wrong(errors.New("--root DIR is missing: the directory where the image's root file system is mounted"))
+		return cli.Wrong(errors.New("--root is required: specify the directory where the image's root file system is mounted"))
 	}
 	if o.Prefix = layout.Prefix(o.prefix); !slices.Contains(layout.Prefixes, o.Prefix) {
-		return cli.Wrong(fmt.Errorf("--prefix %q: expected one of %v", o.prefix, layout.Prefixes))
+		return cli.Wrong(fmt.Errorf("invalid --prefix %q: must be one of %v", o.prefix, layout.Prefixes))
 	}
 	var pins []cluster.Pin
 	if o.lock != "" {
@@ -106,12 +105,12 @@ func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error 
 	if o.Agent == "" {
 		own, err := os.Executable()
 		if err != nil {
-			return fmt.Errorf("finding the binary to install: %w; name it with --agent FILE", err)
+			return fmt.Errorf("cannot find the binary to install: %w; specify it with --agent FILE", err)
 		}
 		o.Agent = own
 	}
 	if o.from != "" && o.lock == "" {
-		return cli.Wrong(errors.New("--from DIR has the artifacts of a lock file: add --lock FILE"))
+		return cli.Wrong(errors.New("--from requires --lock"))
 	}
 	if o.lock != "" {
 		o.Pinned = machine.Pinned{Pins: pins, Agent: o.Agent, From: o.from, Beside: filepath.Dir(o.lock), Log: quietLog(s.Err)}.Fetch
@@ -123,14 +122,14 @@ func (o *bakeOptions) run(ctx context.Context, s cli.Streams, _ []string) error 
 	case errors.As(err, &left):
 		return cli.Exit(cli.Data, err)
 	case errors.Is(err, os.ErrPermission) && os.Geteuid() != 0:
-		return cli.Exit(cli.Permission, fmt.Errorf("%w; run it as root", err))
+		return cli.Exit(cli.Permission, fmt.Errorf("%w; run the command as root", err))
 	}
 	return err
 }
 
 func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cluster.Pin) error {
 	if o.Clean || o.Force || o.Artifacts+o.UserData+o.Agent+o.from != "" {
-		return cli.Wrong(errors.New("--verify writes nothing, so it goes with --root, --lock and --prefix alone"))
+		return cli.Wrong(errors.New("--verify can only be combined with --root, --lock and --prefix"))
 	}
 	findings, err := bake.Verify(ctx, o.Root, o.Prefix, pins)
 	if err != nil {
@@ -140,17 +139,17 @@ func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cl
 		fmt.Fprintln(stdout, f)
 	}
 	if len(findings) > 0 {
-		return cli.Exit(cli.Data, fmt.Errorf("%s is not fit to boot servers from, for the reasons above", o.Root))
+		return cli.Exit(cli.Data, fmt.Errorf("image %s failed verification: see the problems above", o.Root))
 	}
 	if pins != nil {
-		fmt.Fprintf(stdout, "the image has all that %s pins\n", o.lock)
+		fmt.Fprintf(stdout, "the image contains all artifacts pinned in %s\n", o.lock)
 	} else {
-		fmt.Fprintln(stdout, "its programs are not compared; that needs --lock")
+		fmt.Fprintln(stdout, "binaries were not verified (requires --lock)")
 	}
 	if _, err := os.Lstat(filepath.Join(o.Root, layout.ClusterFile)); err == nil {
-		fmt.Fprintf(stdout, "it has the user-data of a cluster, with the secret: %s\n", layout.ClusterFile)
+		fmt.Fprintf(stdout, "the image contains a cluster's user-data, including the secret: %s\n", layout.ClusterFile)
 	}
-	_, err = fmt.Fprintln(stdout, "the image has no server's identity")
+	_, err = fmt.Fprintln(stdout, "the image contains no server identity")
 	return err
 }
 
@@ -158,7 +157,7 @@ func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cl
 func readLock(path string) ([]cluster.Pin, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, cli.Exit(cli.Data, fmt.Errorf("the lock file: %w; userdata lock writes it", err))
+		return nil, cli.Exit(cli.Data, fmt.Errorf("cannot read the lock file: %w; create it with userdata lock", err))
 	}
 	lock, problems := cluster.ParseLock(path, data)
 	if err := cluster.Err(problems); err != nil {
@@ -173,13 +172,13 @@ func printBake(stdout, stderr io.Writer, r bake.Report, done bool) {
 		fmt.Fprintln(stdout, "removed", path)
 	}
 	for _, path := range r.Changed {
-		fmt.Fprintln(stdout, "laid", path)
+		fmt.Fprintln(stdout, "installed", path)
 	}
 	if !done {
 		return
 	}
 	for _, f := range r.Findings {
-		fmt.Fprintln(stderr, "warning: the image has a server's identity:", f)
+		fmt.Fprintln(stderr, "warning: the image contains a server identity:", f)
 	}
 	for _, note := range r.Notes {
 		fmt.Fprintln(stderr, note)

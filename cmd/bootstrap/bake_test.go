@@ -29,9 +29,9 @@ func TestBakeCommand(t *testing.T) {
 		code           int
 		stdout, stderr string
 	}{
-		{"no root", nil, cli.Usage, "", "--root DIR is missing"},
+		{"no root", nil, cli.Usage, "", "--root is required"},
 		{"identity", []string{"--root", root}, cli.Data, "", "/etc/machine-id: a machine id"},
-		{"clean", []string{"--root", root, "--clean"}, 0, "removed /etc/machine-id\nlaid /usr/local/bin/bootstrap\n", ""},
+		{"clean", []string{"--root", root, "--clean"}, 0, "removed /etc/machine-id\ninstalled /usr/local/bin/bootstrap\n", ""},
 		{"again", []string{"--root", root, "--clean"}, 0, "nothing changed\n", ""},
 		{"no artefacts", []string{"--root", root, "--artifacts", t.TempDir()}, cli.Failed, "", "lacks kubeadm"},
 		{"not a root", []string{"--root", t.TempDir()}, cli.Failed, "", "check that the image is mounted there"},

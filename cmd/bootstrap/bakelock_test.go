@@ -84,7 +84,7 @@ func TestBakedArtefacts(t *testing.T) {
 	}
 	out, _ := bake(0, "--lock", writeLock(t, lock), "--from", mirror)
 	for _, pin := range lock.Artifacts {
-		if line := "laid " + layout.Local.BakedArtifacts() + "/" + pin.For(runtime.GOARCH).SHA256 + "\n"; !strings.Contains(out, line) {
+		if line := "installed " + layout.Local.BakedArtifacts() + "/" + pin.For(runtime.GOARCH).SHA256 + "\n"; !strings.Contains(out, line) {
 			t.Errorf("%q is not said in %s", line, out)
 		}
 	}
@@ -179,8 +179,8 @@ func TestBakeLockProblems(t *testing.T) {
 		code int
 		want string
 	}{
-		{"a directory alone", []string{"--root", emptyRoot(t), "--from", mirror}, cli.Usage, "add --lock FILE"},
-		{"no lock file", []string{"--root", emptyRoot(t), "--lock", "missing.yaml"}, cli.Data, "userdata lock writes it"},
+		{"a directory alone", []string{"--root", emptyRoot(t), "--from", mirror}, cli.Usage, "--from requires --lock"},
+		{"no lock file", []string{"--root", emptyRoot(t), "--lock", "missing.yaml"}, cli.Data, "create it with userdata lock"},
 		{"a broken lock file", []string{"--root", emptyRoot(t), "--lock", broken}, cli.Data, "lock.yaml:1:1: apiVersion: is missing"},
 		{"no directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", broken}, cli.Failed, "is not a directory"},
 		{"not in the directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", t.TempDir()}, cli.Failed, "kubelet cannot be downloaded: file://"},

@@ -45,9 +45,9 @@ func TestBakeVerify(t *testing.T) {
 	verify(cli.Data, "/usr/local/bin/bootstrap: the agent is missing")
 	verify(cli.Data, "muster.service: the agent's unit is missing")
 	verify(cli.Data, baked+": kubelet is missing")
-	verify(cli.Usage, "--verify writes nothing", "--clean")
+	verify(cli.Usage, "--verify can only be combined with", "--clean")
 	bake()
-	verify(0, "has all that "+file+" pins")
+	verify(0, "contains all artifacts pinned in "+file)
 	for path, says := range map[string]string{
 		baked: "kubelet has sha256 ", "/etc/machine-id": "a machine id",
 		layout.Local.BakedArtifacts() + "/" + strings.Repeat("a", 64): "the lock file does not pin it",
@@ -57,10 +57,10 @@ func TestBakeVerify(t *testing.T) {
 		}
 		verify(cli.Data, path+": "+says)
 		bake() // as the remedy says
-		verify(0, "no server's identity")
+		verify(0, "no server identity")
 	}
 	if err := errors.Join(os.MkdirAll(filepath.Dir(root+layout.ClusterFile), 0o755), os.WriteFile(root+layout.ClusterFile, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	verify(0, "with the secret")
+	verify(0, "including the secret")
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,8 +12,8 @@ import (
 
 // The generated part of docs/cli.md stands between these lines.
 const (
-	cliFrom = "<!-- From here to the next such mark: what the commands say of themselves; go test ./cmd/bootstrap -update writes it. -->\n"
-	cliTo   = "<!-- Until here. -->\n"
+	cliFrom = "<!-- Start of generated help. Update it with: go test ./cmd/bootstrap -update -->\n"
+	cliTo   = "<!-- End of generated help. -->\n"
 )
 
 // TestCLIPage: docs/cli.md says what the commands say of themselves.
@@ -58,5 +59,20 @@ func TestExitCodes(t *testing.T) {
 		if !strings.Contains(string(data), fmt.Sprintf("\n| %d | ", code)) {
 			t.Errorf("docs/cli.md lacks exit code %d", code)
 		}
+	}
+}
+
+// TestHelpSections: every command is in a section, and each section is listed once, in this order.
+func TestHelpSections(t *testing.T) {
+	want := []string{"Inspect", "Change", "Recover", "Run by systemd units"}
+	var got []string
+	for _, c := range program().Commands {
+		if !slices.Contains(want, c.Section) {
+			t.Errorf("bootstrap %s is in section %q, want one of %q", c.Name, c.Section, want)
+		}
+		got = append(got, c.Section)
+	}
+	if got = slices.Compact(got); !slices.Equal(got, want) {
+		t.Errorf("sections %q, want %q", got, want)
 	}
 }

@@ -20,20 +20,21 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const doctorHelp = `bootstrap doctor checks this server and its way to the others: kernel, disks, metadata, clocks,
-routes, MTU, ports in both directions, Kubernetes and certificates. Each check says ok, warn or
-fail, and what to do. All run side by side, five seconds at most, and change nothing. It needs no
-agent, so it also works before a first boot.
+const doctorHelp = `bootstrap doctor checks this server and its connectivity to the others: kernel, disks, metadata,
+clocks, routes, MTU, ports in both directions, Kubernetes and certificates. Each check reports
+ok, warn or fail, with a remedy. The checks are read-only, run in parallel and take at most five
+seconds. The agent is not required, so you can also run the command before the first boot.
 
 Usage: bootstrap doctor [--config FILE] [--all] [-o text|json]
 
 Examples:
-  bootstrap doctor                       # what is not ok
-  bootstrap doctor --all                 # every check, with what it found
-  bootstrap doctor --config cluster.yaml # before a first boot, with your cluster file
+  bootstrap doctor                       # show warnings and failures
+  bootstrap doctor --all                 # show the result of every check
+  bootstrap doctor --config cluster.yaml # check against your cluster file before the first boot
   bootstrap doctor -o json | jq '.checks[] | select(.state == "fail")'
 
-Exit codes: 0 no check fails, 1 one does, 64 wrong command line, 77 not root, 78 wrong cluster file.
+Exit codes: 0 no check failed, 1 a check failed, 64 usage error, 77 not root, 78 invalid cluster
+file.
 `
 
 // checkList is what doctor -o json prints.
@@ -43,18 +44,18 @@ type checkList struct {
 }
 
 var doctorCommand = cli.Command{
-	Name: "doctor", Help: doctorHelp, Root: "the checks read keys and send pings",
-	Summary: "check this server, and its way to the others",
+	Name: "doctor", Help: doctorHelp, Root: "the checks read private keys and send pings",
+	Summary: "check this server and its connectivity to the others",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		config := set.String("config", layout.ClusterFile, "the cluster `file`")
-		all := set.Bool("all", false, "also show the checks that are ok")
+		all := set.Bool("all", false, "also show checks that passed")
 		set.String("o", "text", "the output `format`: text or json")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			c, err := clusterToCheck(*config)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintln(s.Err, "checking, five seconds at most")
+			fmt.Fprintln(s.Err, "Running checks (up to five seconds)...")
 			list := examine(ctx, c)
 			if s.JSON {
 				err = s.WriteJSON(list)

@@ -18,32 +18,32 @@ import (
 	"github.com/mustermetal/muster/pkg/tpm"
 )
 
-const tpmHelp = `bootstrap tpm prints the hash of the endorsement key of this server's TPM 2.0. In
-spec.servers.enrol.hardware it admits this server, and no other, to a cluster whose door is
-closed. The command needs neither the agent nor user-data, and stores nothing in the TPM.
+const tpmHelp = `bootstrap tpm prints the hash of this server's TPM 2.0 endorsement key. Add the hash to
+spec.servers.enrol.hardware to admit exactly this server to a cluster with a closed join policy.
+The command does not require the agent or user-data, and stores nothing in the TPM.
 
 Usage: bootstrap tpm [--device PATH]
 
 Examples:
-  bootstrap tpm                          # a line for spec.servers.enrol.hardware
-  journalctl -u muster-tpm               # why the agent could not use the TPM
+  bootstrap tpm                          # print an entry for spec.servers.enrol.hardware
+  journalctl -u muster-tpm               # show why the agent could not use the TPM
 
-Exit codes: 0 done, 1 the TPM does not answer as expected, 64 wrong command line, 69 there is no
-TPM, 77 not root.
+Exit codes: 0 success, 1 unexpected response from the TPM, 64 usage error, 69 no TPM found,
+77 not root.
 `
 
 var tpmCommand = cli.Command{
-	Name: "tpm", Help: tpmHelp, Summary: "print the endorsement key of this server's TPM",
+	Name: "tpm", Help: tpmHelp, Summary: "print the hash of this server's TPM endorsement key",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		device := set.String("device", tpm.Device, "the `path` of the TPM")
-		dir := set.String("for-agent", "", "answer the agent's request in this `directory` (muster-tpm.service)")
+		device := set.String("device", tpm.Device, "the `path` of the TPM device")
+		dir := set.String("for-agent", "", "process the agent's request in this `directory` (used by muster-tpm.service)")
 		return func(_ context.Context, s cli.Streams, _ []string) error {
 			if *dir != "" {
 				return machine.AnswerAgent(*device, *dir)
 			}
 			reply, err := tpm.Ask(*device, tpm.Request{})
 			if errors.Is(err, fs.ErrNotExist) {
-				return cli.Exit(cli.Unavailable, fmt.Errorf("there is no TPM at %s: enable it in the firmware, or admit this server by an invitation", *device))
+				return cli.Exit(cli.Unavailable, fmt.Errorf("no TPM found at %s: enable it in the firmware, or admit this server with an invitation", *device))
 			} else if err != nil {
 				return coded(err)
 			}
@@ -71,55 +71,55 @@ func writeDoor(w io.Writer, servers []member.Status) {
 	if door == nil {
 		return
 	}
-	fmt.Fprintln(w, "door:", doorText(*door))
+	fmt.Fprintln(w, doorText(*door))
 	if text := keysText(*door); text != "" {
-		fmt.Fprintln(w, "keys:", text)
+		fmt.Fprintln(w, "key rotation:", text)
 	}
 	for _, s := range servers {
 		if door.By == cluster.EnrolKnown && s.Role == member.ControlPlane && !s.Time.IsZero() && s.Door == nil {
-			fmt.Fprintf(w, "WARNING: the agent of %s is of an earlier release, and admits whoever has the user-data: pin the new one with bootstrap apply\n", s.Name)
+			fmt.Fprintf(w, "WARNING: %s is running an older agent, which admits anyone with the user-data. Pin a newer agent with bootstrap apply.\n", s.Name)
 		}
 	}
 	writeAdmissions(w, servers)
 	const most = 8 // a console has 24 lines
 	for _, k := range knocks[:min(most, len(knocks))] {
-		fmt.Fprintf(w, "%s (%s, hardware %s) waits for approval since %s, with the fingerprint %s: %s\n",
-			cmp.Or(k.Name, "an agent of an earlier release"), k.Address, k.HW, k.Since.UTC().Format("Jan 2 15:04 UTC"), k.Fingerprint, oneLine(k.Why))
+		fmt.Fprintf(w, "%s (%s, hardware %s) has been waiting for approval since %s, fingerprint %s: %s\n",
+			cmp.Or(k.Name, "a server with an older agent"), k.Address, k.HW, k.Since.UTC().Format("Jan 2 15:04 UTC"), k.Fingerprint, oneLine(k.Why))
 	}
 	if len(knocks) > most {
-		fmt.Fprintf(w, "At least %d more wait; bootstrap status -o json lists them.\n", len(knocks)-most)
+		fmt.Fprintf(w, "At least %d more join requests are pending (see bootstrap status -o json).\n", len(knocks)-most)
 	}
 	if len(knocks) > 0 {
-		fmt.Fprintln(w, "To admit one, compare the fingerprint with bootstrap status on that server, and run bootstrap approve FINGERPRINT on a control plane.")
+		fmt.Fprintln(w, "To admit a server, verify its fingerprint with bootstrap status on that server, then run bootstrap approve FINGERPRINT on a control plane.")
 	}
 }
 
 func doorText(d member.DoorStatus) string {
 	switch {
 	case d.By != cluster.EnrolKnown:
-		return "open: whoever reads the user-data can still join; spec.servers.enrol.by: known closes it (docs/joining.md)"
+		return "Join policy is open: anyone with the user-data can join. To close it, set spec.servers.enrol.by: known (docs/joining.md)."
 	case !d.FoundingUntil.IsZero():
-		return "closed, but the user-data still gets a free founding place until " + d.FoundingUntil.UTC().Format(time.DateTime) + " UTC"
+		return "Join policy is closed, but anyone with the user-data can claim an unused founding slot until " + d.FoundingUntil.UTC().Format(time.DateTime) + " UTC."
 	}
-	return "closed: new servers need known hardware, an invitation or an approval"
+	return "Join policy is closed: new servers need known hardware, an invitation or approval."
 }
 
 func keysText(d member.DoorStatus) (text string) {
 	switch k := d.Keys; {
 	case k.Rotates:
-		text = "the agent CA is being replaced"
+		text = "replacing the agent CA"
 	case k.Step == member.KeysSettled && d.Waiting == "":
 		return ""
 	case d.By == cluster.EnrolKnown:
-		text = "gossip moves to the member key"
+		text = "switching gossip to the member key"
 	default:
-		text = "gossip moves back to the key of the secret"
+		text = "switching gossip back to the key derived from the cluster secret"
 	}
 	if d.Keys.Step != member.KeysSettled {
-		text += ", step " + string(d.Keys.Step)
+		text += " (step: " + string(d.Keys.Step) + ")"
 	}
 	if d.Waiting != "" {
-		text += "; this waits for " + oneLine(d.Waiting)
+		text += "; waiting for " + oneLine(d.Waiting)
 	}
 	return text
 }

@@ -54,7 +54,7 @@ func (k keyRotation) run(ctx context.Context) error {
 		return err
 	}
 	if !k.yes {
-		return k.end(reply, "Nothing was done: add --yes to do it.")
+		return k.end(reply, dryRun)
 	}
 	said, begun := "", false
 	for stood := time.Duration(0); ; stood += rotationPause {
@@ -75,10 +75,10 @@ func (k keyRotation) run(ctx context.Context) error {
 			fmt.Fprintln(k.Err, state)
 		}
 		if stood >= rotationWait {
-			return cli.Exit(cli.Unavailable, fmt.Errorf("this has not changed for %s: %s Run the command again when it has: it continues where it was", rotationWait, state))
+			return cli.Exit(cli.Unavailable, fmt.Errorf("no progress for %s: %s Resolve this, then run the command again to resume", rotationWait, state))
 		}
 		if err := k.pause(ctx, rotationPause); err != nil {
-			return fmt.Errorf("the rotation is not over; run the command again, and it continues: %w", err)
+			return fmt.Errorf("key rotation was interrupted (run the command again to resume): %w", err)
 		}
 	}
 }

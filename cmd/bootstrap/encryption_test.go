@@ -37,7 +37,7 @@ func TestRotateEncryptionCommand(t *testing.T) {
 		code           int
 		out, talk, err string
 	}{
-		{name: "only a look", acts: "false/false", out: look + "\nNothing was done: add --yes to do it.\n"},
+		{name: "only a look", acts: "false/false", out: look + "\nDry run: nothing was changed. Add --yes to proceed.\n"},
 		{name: "as JSON", args: []string{"-o", "json"}, acts: "false/false",
 			out: "{\n  \"version\": 1,\n  \"state\": \"" + look + "\",\n  \"done\": false\n}\n"},
 		{name: "done", args: []string{"--yes"}, answers: []answer{waits, waits, begins, silent, silent, waits, done},
@@ -45,7 +45,7 @@ func TestRotateEncryptionCommand(t *testing.T) {
 			out:  done.State + "\n", talk: "It is the turn of cp3.\nThere is a new key.\nthe API server of cp1: not ready\nIt is the turn of cp3.\n"},
 		{name: "one is off", args: []string{"--yes"}, answers: []answer{silent}, acts: "false/false true/true", code: cli.Unavailable, err: "the API server of cp1: not ready"},
 		{name: "refused on the way", args: []string{"--yes"}, answers: []answer{begins, refused}, acts: "false/false true/true true/false", code: cli.Permission, talk: "There is a new key.\n", err: "no: refused"},
-		{name: "it stands still", args: []string{"--yes"}, answers: []answer{begins, silent}, code: cli.Unavailable, talk: "There is a new key.\nthe API server of cp1: not ready\n", err: "this has not changed for 5m0s: the API server of cp1"},
+		{name: "it stands still", args: []string{"--yes"}, answers: []answer{begins, silent}, code: cli.Unavailable, talk: "There is a new key.\nthe API server of cp1: not ready\n", err: "no progress for 5m0s: the API server of cp1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var acts []string
@@ -77,7 +77,7 @@ func TestRotateEncryptionCommand(t *testing.T) {
 		return encryptionReply{Version: actVersion, Rotation: begins.Rotation}, nil
 	})
 	k.socket, k.yes, k.Streams = agentAt(t, mux.ServeHTTP), true, cli.Streams{Out: new(bytes.Buffer), Err: new(bytes.Buffer)}
-	if err := k.run(t.Context()); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "run the command again, and it continues") {
+	if err := k.run(t.Context()); !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), "run the command again to resume") {
 		t.Errorf("interrupted: %v", err)
 	}
 }

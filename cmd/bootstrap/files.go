@@ -19,10 +19,10 @@ import (
 func readCluster(path string) (cluster.Cluster, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrPermission) {
-		return cluster.Cluster{}, cli.Exit(cli.Permission, fmt.Errorf("reading the cluster file: %w (it holds the secret: run this as root)", err))
+		return cluster.Cluster{}, cli.Exit(cli.Permission, fmt.Errorf("cannot read the cluster file: %w (it contains the cluster secret; run the command as root)", err))
 	}
 	if err != nil {
-		return cluster.Cluster{}, cli.Exit(cli.Config, fmt.Errorf("reading the cluster file: %w (it comes with the user-data: cloud-init status --long)", err))
+		return cluster.Cluster{}, cli.Exit(cli.Config, fmt.Errorf("cannot read the cluster file: %w (it is installed from the user-data; see cloud-init status --long)", err))
 	}
 	c, problems := cluster.ParseServer(path, data)
 	if err := cluster.Err(problems); err != nil {
@@ -46,11 +46,11 @@ func storedDevice(path string) (device.Device, error) {
 	data, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return device.Device{}, cli.Exit(cli.Unavailable, fmt.Errorf("reading the stored metadata: %w (the agent stores it once the metadata service has answered; see bootstrap status)", err))
+		return device.Device{}, cli.Exit(cli.Unavailable, fmt.Errorf("cannot read the stored metadata: %w (the agent stores it once the metadata service responds; see bootstrap status)", err))
 	case errors.Is(err, fs.ErrPermission):
-		return device.Device{}, cli.Exit(cli.Permission, fmt.Errorf("reading the stored metadata: %w (it holds passwords: run this as root)", err))
+		return device.Device{}, cli.Exit(cli.Permission, fmt.Errorf("cannot read the stored metadata: %w (it contains passwords; run the command as root)", err))
 	case err != nil:
-		return device.Device{}, fmt.Errorf("reading the stored metadata: %w", err)
+		return device.Device{}, fmt.Errorf("cannot read the stored metadata: %w", err)
 	}
 	d, err := metadata.Unmarshal(data)
 	if err != nil {

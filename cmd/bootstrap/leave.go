@@ -14,28 +14,32 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const leaveHelp = `bootstrap leave permanently removes this server from its cluster, in a safe order. Its node
-is cordoned and drained. The Elastic IPs are withdrawn and removed from lo. Another control
-plane removes this server's etcd member. kubeadm reset stops everything that runs here. Its
-node, its place in the directory and its certificate are deleted. The server then stays out,
-even after reboots, until bootstrap reset --yes.
+const leaveHelp = `bootstrap leave safely and permanently removes this server from its cluster:
 
-It refuses, and changes nothing, on the only control plane, and where etcd or the directory
-would have no majority without this server. If a pod cannot be evicted in time, the command
-stops, and only the drain was done. After the drain the server continues automatically, even
-if it is interrupted; the command waits and shows the progress.
+  1. The node is cordoned and drained.
+  2. The Elastic IPs are withdrawn and removed from lo.
+  3. Another control plane removes this server's etcd member.
+  4. kubeadm reset stops all Kubernetes components and pods on this server.
+  5. The Node object, the directory entry and the server's certificate are deleted.
 
-Without --yes it only shows what would happen, and the risks.
+The server does not rejoin, even after a reboot, until you run bootstrap reset --yes.
+
+The command is refused on the only control plane, and if etcd or the directory would lose
+quorum without this server. If a pod cannot be evicted in time, the command stops at the drain.
+After the drain, the server completes the remaining steps automatically, even if it is
+interrupted. The command waits for them and shows their progress.
+
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap leave [--yes] [--no-drain] [--drain-timeout 5m] [-o text|json]
 
 Examples:
-  bootstrap leave                        # what would be removed; run it on the server that leaves
+  bootstrap leave                        # dry run, on the server to be removed
   bootstrap leave --yes
-  bootstrap leave --yes --no-drain       # its pods are killed, and start again elsewhere
+  bootstrap leave --yes --no-drain       # pods are killed and recreated on other nodes
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 69 the agent or the
-other control planes do not answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 69 the agent or the other control
+planes are unreachable, 77 refused or not root.
 `
 
 // actLeave is an act on the socket.
@@ -69,11 +73,11 @@ var leaveCommand = cli.Command{
 		l := leave{pause: sleepFor}
 		l.flags(set)
 		set.BoolVar(&l.noDrain, "no-drain", false, "do not drain the node first")
-		set.DurationVar(&l.drainTimeout, "drain-timeout", 5*time.Minute, "how long the drain may take")
+		set.DurationVar(&l.drainTimeout, "drain-timeout", 5*time.Minute, "how long to wait for the drain to finish")
 		set.String("o", "text", "the output `format`: text or json")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			if l.drainTimeout <= 0 {
-				return cli.Wrong(fmt.Errorf("--drain-timeout %s: expected more than 0; --no-drain skips the drain", l.drainTimeout))
+				return cli.Wrong(fmt.Errorf("invalid --drain-timeout %s: must be greater than 0 (use --no-drain to skip the drain)", l.drainTimeout))
 			}
 			l.Streams = s
 			return l.run(ctx)
@@ -87,7 +91,7 @@ func (l leave) run(ctx context.Context) error {
 		return err
 	}
 	if !l.yes {
-		return l.end(reply, "Nothing was done: add --yes to do it.")
+		return l.end(reply, dryRun)
 	}
 	if !l.noDrain {
 		if err := l.drain(ctx); err != nil {
@@ -100,7 +104,7 @@ func (l leave) run(ctx context.Context) error {
 	if err := l.follow(ctx); err != nil {
 		return err
 	}
-	return l.end(reply, "Done. This server has left the cluster and stays out. To bring it back as a new server, run bootstrap reset --yes and reboot.")
+	return l.end(reply, "This server has left the cluster and will not rejoin. To add it back as a new server, run bootstrap reset --yes and reboot.")
 }
 
 // end prints what was said of it.
@@ -122,16 +126,16 @@ func (l leave) drain(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		left := strings.Join(reply.Sentences, "\n  ")
-		if left == "" {
+		if len(reply.Sentences) == 0 { // one for each remaining pod
 			return nil
 		}
+		left := strings.Join(reply.Sentences, "\n  ")
 		if waited >= l.drainTimeout {
-			return fmt.Errorf("the drain did not finish within %s; these pods are left:\n  %s\nThis server has not left, but its node is still cordoned (kubectl uncordon undoes that). Delete the pods and run the command again, or add --no-drain", l.drainTimeout, left)
+			return fmt.Errorf("drain timed out after %s; remaining pods:\n  %s\nThis server is still in the cluster, and its node remains cordoned (undo with kubectl uncordon). Delete the pods and run the command again, or add --no-drain", l.drainTimeout, left)
 		}
 		if left != said {
 			said = left
-			fmt.Fprintf(l.Err, "draining, these pods are left:\n  %s\n", left)
+			fmt.Fprintf(l.Err, "draining the node; remaining pods:\n  %s\n", left)
 		}
 		if err := l.pause(ctx, drainPause); err != nil {
 			return err
@@ -155,13 +159,13 @@ func (l leave) follow(ctx context.Context) error {
 		}
 		if err == nil && st.Waiting != "" && now != said {
 			said = now
-			fmt.Fprintf(l.Err, "waits: %s\n", now)
+			fmt.Fprintf(l.Err, "waiting for %s\n", now)
 		}
 		if err := l.pause(ctx, every); err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("this server has not left within %s; it continues automatically, and bootstrap status shows what it waits for", leaveWait)
+	return fmt.Errorf("timed out after %s waiting for this server to leave; the removal continues in the background (see bootstrap status)", leaveWait)
 }
 
 func sleepFor(ctx context.Context, d time.Duration) error {

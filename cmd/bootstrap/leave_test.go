@@ -62,7 +62,7 @@ func (a *leavingAgent) at(t *testing.T) (socket string) {
 }
 
 func TestLeaveCommand(t *testing.T) {
-	const plan, done, nothing = "cp2 leaves the cluster.\n", "Done. This server has left the cluster and stays out. To bring it back as a new server, run bootstrap reset --yes and reboot.\n", "Nothing was done: add --yes to do it.\n"
+	const plan, done, nothing = "cp2 leaves the cluster.\n", "This server has left the cluster and will not rejoin. To add it back as a new server, run bootstrap reset --yes and reboot.\n", "Dry run: nothing was changed. Add --yes to proceed.\n"
 	for _, c := range []struct {
 		name           string
 		agent          leavingAgent
@@ -76,12 +76,12 @@ func TestLeaveCommand(t *testing.T) {
 			out: "{\n  \"version\": 1,\n  \"sentences\": [\n    \"cp2 leaves the cluster.\"\n  ],\n  \"done\": false\n}\n"},
 		{name: "done", agent: leavingAgent{pods: []string{"default/web: ends"}}, yes: true,
 			orders: []string{"leave false", "drain true", "drain true", "leave true"}, out: plan + done,
-			talk: "draining, these pods are left:\n  default/web: ends\nwaits: kubeadm reset: it takes its time\n"},
+			talk: "draining the node; remaining pods:\n  default/web: ends\nwaiting for kubeadm reset: it takes its time\n"},
 		{name: "without a drain", yes: true, change: func(l *leave) { l.noDrain = true }, orders: []string{"leave false", "leave true"},
-			out: plan + done, talk: "waits: kubeadm reset: it takes its time\n"},
+			out: plan + done, talk: "waiting for kubeadm reset: it takes its time\n"},
 		{name: "a pod stays", agent: leavingAgent{pods: []string{"shop/db: held"}, held: true}, yes: true,
-			orders: []string{"leave false", "drain true", "drain true", "drain true"}, talk: "draining, these pods are left:\n  shop/db: held\n",
-			err: "did not finish within 3s; these pods are left:\n  shop/db: held\nThis server has not left"},
+			orders: []string{"leave false", "drain true", "drain true", "drain true"}, talk: "draining the node; remaining pods:\n  shop/db: held\n",
+			err: "timed out after 3s; remaining pods:\n  shop/db: held\nThis server is still in the cluster"},
 		{name: "refused", agent: leavingAgent{refused: fmt.Errorf("%w: etcd keeps it", agent.ErrRefused)}, yes: true,
 			orders: []string{"leave false"}, err: "etcd keeps it"},
 	} {

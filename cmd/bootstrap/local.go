@@ -84,8 +84,8 @@ type actReply struct {
 }
 
 var (
-	errAway    = errors.New("the agent does not answer")
-	errVersion = errors.New("the request is of another version than the agent")
+	errAway    = errors.New("the agent is not responding")
+	errVersion = errors.New("unsupported request version")
 )
 
 // service is the agent as both ends of its socket know it.
@@ -118,7 +118,7 @@ func handleAnswer[Q, R any](mux *http.ServeMux, name string, most int64, do func
 	s.MaxRequest = most
 	ipc.Handle(mux, s, "POST /v1/"+name, func(ctx context.Context, request actRequest[Q]) (answer R, err error) {
 		if request.Version != actVersion {
-			return answer, fmt.Errorf("%w: %d, expected %d; if this binary is newer than the agent, run systemctl restart muster", errVersion, request.Version, actVersion)
+			return answer, fmt.Errorf("%w %d, expected %d; if this binary is newer than the agent, run systemctl restart muster", errVersion, request.Version, actVersion)
 		}
 		ctx, cancel := context.WithTimeout(ctx, actPatience)
 		defer cancel()
@@ -150,7 +150,7 @@ func read[A any](ctx context.Context, socket, name string, patience time.Duratio
 // sameVersion refuses an answer of another version than this program knows.
 func sameVersion(name string, theirs, ours int) error {
 	if theirs != ours {
-		return fmt.Errorf("the agent speaks version %d of %s, this program %d; systemctl restart muster", theirs, name, ours)
+		return fmt.Errorf("the agent returned %s version %d, but this binary expects version %d; run systemctl restart muster", name, theirs, ours)
 	}
 	return nil
 }
@@ -168,6 +168,12 @@ func coded(err error) error {
 	return err
 }
 
+// Shared by all commands that change nothing without --yes.
+const (
+	yesUsage = "apply the change (default: dry run)"
+	dryRun   = "Dry run: nothing was changed. Add --yes to proceed."
+)
+
 // request are the flags of a command that asks the agent for an act.
 type request struct {
 	socket string
@@ -175,7 +181,7 @@ type request struct {
 }
 
 func (r *request) flags(set *flag.FlagSet) {
-	set.BoolVar(&r.yes, "yes", false, "do it")
+	set.BoolVar(&r.yes, "yes", false, yesUsage)
 	set.StringVar(&r.socket, "socket", layout.Socket, "the `path` of the agent's socket")
 }
 
@@ -206,7 +212,7 @@ func runAct[Q any](ctx context.Context, stdout io.Writer, socket, name string, y
 		fmt.Fprintln(stdout, sentence)
 	}
 	if !reply.Done {
-		fmt.Fprintln(stdout, "Nothing was done: add --yes to do it.")
+		fmt.Fprintln(stdout, dryRun)
 	}
 	return nil
 }

@@ -44,7 +44,7 @@ func TestActIsADryRunFirst(t *testing.T) {
 		want string
 		done int
 	}{
-		{false, "lets x in\nNothing was done: add --yes to do it.\n", 0},
+		{false, "lets x in\nDry run: nothing was changed. Add --yes to proceed.\n", 0},
 		{true, "lets x in\n", 1},
 	} {
 		var out bytes.Buffer

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"syscall"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
@@ -18,36 +19,37 @@ import (
 )
 
 // changesNetwork is why a command needs root.
-const changesNetwork = "only root can change addresses and routes"
+const changesNetwork = "it changes addresses and routes"
 
-// program has the commands in the order in which one meets them.
+// program lists the commands by section, the most used first.
 func program() cli.Program {
 	return cli.Program{
 		Name: "bootstrap", Width: 10, Values: flagValues,
-		Commands: []cli.Command{
-			agentCommand, statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand, driveCommand, tpmCommand, applyCommand, snapshotCommand, restoreCommand, recoverCommand, quorumCommand,
-			supersedeCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand,
-			fenceCommand, announceCommand, directoryCommand, upgradeCommand, etcdDataCommand, endPodsCommand, netCommand, bakeCommand, versionCommand,
-			cli.CompletionCommand(cli.Command{Help: completionHelp}, program),
-		},
+		Commands: slices.Concat(
+			cli.InSection("Inspect", statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand,
+				netCommand, tpmCommand, versionCommand, cli.CompletionCommand(cli.Command{Help: completionHelp}, program)),
+			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, bakeCommand),
+			cli.InSection("Recover", snapshotCommand, restoreCommand, recoverCommand, quorumCommand, supersedeCommand),
+			cli.InSection("Run by systemd units", agentCommand, announceCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
+				etcdDataCommand, endPodsCommand),
+		),
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},
 		Intro:     "bootstrap turns this server into a member of its Kubernetes cluster.\n\nUsage: bootstrap COMMAND [flags]\n\n",
 		End: `
 Example:
-  bootstrap status           # the progress of all servers, from any of them
+  bootstrap status           # show the state of all servers, from any server
 
-Exit codes: 0 done, 1 failed (a retry may help), 64 wrong command line, 65 bad input, 69 a
-required service does not answer, 77 not permitted, 78 wrong configuration.
-bootstrap COMMAND --help says more.
+Exit codes: 0 success, 1 failed (a retry may help), 64 usage error, 65 invalid input, 69 a
+required service is unavailable, 77 not permitted, 78 invalid configuration.
+Run bootstrap COMMAND --help for more information about a command.
 `,
 	}
 }
 
 func main() { os.Exit(program().Main(context.Background(), os.Interrupt, syscall.SIGTERM)) }
 
-const versionHelp = `bootstrap version prints the version and commit of this program, the version of cluster
-files that it reads, and the versions of Kubernetes that it supports. bootstrap --version
-does the same.
+const versionHelp = `bootstrap version prints the version and commit of this binary, and the cluster file version and
+Kubernetes versions that it supports. bootstrap --version is equivalent.
 
 Usage: bootstrap version [-o text|json]
 
@@ -55,12 +57,12 @@ Examples:
   bootstrap version
   bootstrap version -o json | jq -r .commit
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `
 
 var versionCommand = cli.Command{
 	Name: "version", Help: versionHelp,
-	Summary: "print this build's version, and what it supports",
+	Summary: "print the version and the supported Kubernetes versions",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		set.String("o", "text", "the output `format`: text or json")
 		return func(_ context.Context, s cli.Streams, _ []string) error {
@@ -69,18 +71,18 @@ var versionCommand = cli.Command{
 	},
 }
 
-const completionHelp = `bootstrap completion prints a completion script for bash, zsh or fish: commands, flags and
-their values.
+const completionHelp = `bootstrap completion prints a bash, zsh or fish script that completes commands, flags and flag
+values.
 
 Usage: bootstrap completion bash|zsh|fish
 
 Examples:
-  source <(bootstrap completion bash)                                    # this shell
-  bootstrap completion bash > /etc/bash_completion.d/bootstrap           # every shell
+  source <(bootstrap completion bash)                                    # current shell
+  bootstrap completion bash > /etc/bash_completion.d/bootstrap           # all new shells
   bootstrap completion zsh > "${fpath[1]}/_bootstrap"
   bootstrap completion fish > ~/.config/fish/completions/bootstrap.fish
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `
 
 // flagValues are what flags may be.

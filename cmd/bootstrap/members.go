@@ -13,18 +13,18 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const approveHelp = `bootstrap approve admits a server that waits for approval.
+const approveHelp = `bootstrap approve admits a server that is waiting for approval.
 
-With a fingerprint, on a control plane: admits the server that has this key to a cluster whose
-door is closed. Take it from bootstrap status on the waiting server.
+If the join policy is closed, run it on a control plane with the fingerprint of the server's
+key. Get the fingerprint from bootstrap status on the waiting server.
 
-With a hardware ID, where the door is open: admits that server although the cluster already has
-all the servers that it expects. bootstrap status on a control plane lists those that wait.
+If the join policy is open, pass a hardware ID to admit a server although the cluster already
+has all its expected servers. bootstrap status on a control plane lists the waiting servers.
 
-With --ca, on the waiting server itself: accepts the formed cluster whose CA has this hash,
-if too few servers are left to confirm it.
+If too few servers remain to confirm a formed cluster, run it with --ca on the waiting server
+itself. That server then trusts the cluster whose CA has the given hash.
 
-Without --yes it only shows what would happen, and the risks.
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap approve FINGERPRINT|HW [--yes]
        bootstrap approve --ca sha256:… [--yes]
@@ -35,8 +35,8 @@ Examples:
   bootstrap approve 4c4c454400513610804cb4c04f4a3132 --yes
   bootstrap approve --ca sha256:9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08 --yes
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 69 the agent or the
-directory does not answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 69 the agent or the directory is
+unavailable, 77 refused or not root.
 `
 
 // approveAct is what approve asks for: one of the three.
@@ -46,31 +46,31 @@ type approveAct struct {
 	Fingerprint string `json:"fingerprint,omitempty"`
 }
 
-var approveCommand = act("approve", "admit a server that waits for approval", approveHelp, 1, func(set *flag.FlagSet) func(string) (approveAct, error) {
-	ca := set.String("ca", "", "the `hash` of the CA of the cluster to accept")
+var approveCommand = act("approve", "admit a server that is waiting for approval", approveHelp, 1, func(set *flag.FlagSet) func(string) (approveAct, error) {
+	ca := set.String("ca", "", "trust the cluster whose CA has this `hash`")
 	return func(hw string) (approveAct, error) {
 		switch {
 		case (hw == "") == (*ca == ""):
-			return approveAct{}, errors.New("expected either a fingerprint, a hardware ID or --ca")
+			return approveAct{}, errors.New("specify exactly one of a fingerprint, a hardware ID or --ca")
 		case member.IsFingerprint(strings.ToLower(hw)):
 			return approveAct{Fingerprint: strings.ToLower(hw)}, nil
 		case hw != "" && (len(hw) != 32 || strings.Trim(hw, "0123456789abcdef") != ""):
-			return approveAct{}, fmt.Errorf("%q is not a hardware ID: 32 hex digits, shown as hw by bootstrap status -o json; nor a fingerprint, such as 5f1c-9a2e-07bd-44c3-e618", hw)
+			return approveAct{}, fmt.Errorf("invalid argument %q: must be a fingerprint (such as 5f1c-9a2e-07bd-44c3-e618) or a hardware ID (32 hex digits, the hw field of bootstrap status -o json)", hw)
 		}
 		return approveAct{HW: hw, CA: *ca}, nil
 	}
 })
 
-const removeHelp = `bootstrap remove permanently removes a member from the cluster's directory, and revokes its
-certificate. Its connections are closed. Run it on another control plane. If it is
-interrupted, run it again: it continues.
+const removeHelp = `bootstrap remove permanently removes a member from the cluster's directory, revokes its
+certificate and closes its connections. Run it on another control plane. If the command is
+interrupted, run it again to resume.
 
-It does not change Kubernetes: first drain and delete the node with kubectl, and remove a
-control plane's etcd member with etcdctl; the command shows how. The server still has its
-keys, so wipe its disk. A reinstalled server comes back as a new instance, and may take the
-free place.
+It does not modify Kubernetes. First drain and delete the node with kubectl and, for a control
+plane, remove its etcd member with etcdctl; the output shows the commands. The removed server
+still has its keys, so wipe its disk. If you reinstall it, it returns as a new instance and can
+fill the vacant slot.
 
-Without --yes it only shows what would happen, and the risks.
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap remove NAME [--yes]
 
@@ -78,29 +78,30 @@ Examples:
   bootstrap remove cp3
   bootstrap remove cp3 --yes
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 69 the agent or the
-directory does not answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 69 the agent or the directory is
+unavailable, 77 refused or not root.
 `
 
-const replaceHelp = `bootstrap replace gives the place of a permanently lost server to a new one with the same
-name: reinstalled, reset, or another machine. It removes what is left of the old server: its
-etcd member, its node in Kubernetes, its place in the directory and its certificate. Run it on
-another control plane, with the old server powered off. The new one may already be waiting,
-and then joins automatically. If the command is interrupted, run it again: it continues.
+const replaceHelp = `bootstrap replace replaces a permanently lost server with a new one of the same name. The new
+server can be the same machine, reinstalled or reset, or a different one. The command deletes
+the old server's etcd member, Node object, directory entry and certificate.
 
-It refuses while the old server is visible, and where etcd or the directory would have no
-majority without it.
+Power off the old server, then run the command on another control plane. If the new server is
+already waiting, it joins automatically. If the command is interrupted, run it again to resume.
 
-Without --yes it only shows what would happen, and the risks.
+The command is refused while the old server is reachable, and if etcd or the directory would
+have no quorum without it.
+
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap replace NAME [--yes]
 
 Examples:
-  bootstrap replace cp2                  # what would be removed
-  bootstrap replace cp2 --yes            # while the reinstalled cp2 waits for its place
+  bootstrap replace cp2                  # show what would be removed
+  bootstrap replace cp2 --yes            # let the reinstalled cp2 join
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 69 the agent or the
-directory does not answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 69 the agent or the directory is
+unavailable, 77 refused or not root.
 `
 
 // removeAct is what remove and replace ask for.
@@ -109,8 +110,8 @@ type removeAct struct {
 }
 
 var (
-	removeCommand  = memberAct("remove", "permanently remove a member and its certificate", removeHelp)
-	replaceCommand = memberAct("replace", "give the place of a lost server to a new one with its name", replaceHelp)
+	removeCommand  = memberAct("remove", "permanently remove a member and revoke its certificate", removeHelp)
+	replaceCommand = memberAct("replace", "replace a lost server with a new one of the same name", replaceHelp)
 )
 
 // memberAct is an act about a member.
@@ -118,7 +119,7 @@ func memberAct(name, summary, help string) cli.Command {
 	return act(name, summary, help, 1, func(*flag.FlagSet) func(string) (removeAct, error) {
 		return func(whom string) (removeAct, error) {
 			if whom == "" {
-				return removeAct{}, fmt.Errorf("the member to %s is missing: bootstrap status lists the names", name)
+				return removeAct{}, fmt.Errorf("specify the name of the member to %s (bootstrap status lists the names)", name)
 			}
 			return removeAct{whom}, nil
 		}

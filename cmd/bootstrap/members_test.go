@@ -16,10 +16,10 @@ func TestMemberCommands(t *testing.T) {
 		code int
 		text string
 	}{
-		{"approve", cli.Usage, "either a fingerprint, a hardware ID or --ca"},
-		{"approve " + hw + " --ca sha256:x", cli.Usage, "either a fingerprint, a hardware ID or --ca"},
-		{"approve cp4", cli.Usage, "not a hardware ID"},
-		{"remove", cli.Usage, "the member to remove is missing"},
+		{"approve", cli.Usage, "exactly one of a fingerprint, a hardware ID or --ca"},
+		{"approve " + hw + " --ca sha256:x", cli.Usage, "exactly one of a fingerprint, a hardware ID or --ca"},
+		{"approve cp4", cli.Usage, `invalid argument "cp4": must be a fingerprint`},
+		{"remove", cli.Usage, "specify the name of the member to remove"},
 		{"remove a b", cli.Usage, "unexpected argument"},
 		{"approve " + hw, cli.Unavailable, "the directory of this server does not answer"},
 		{"remove --yes cp3", cli.Unavailable, "the directory of this server does not answer"},

@@ -24,26 +24,26 @@ import (
 	"github.com/mustermetal/muster/pkg/shape"
 )
 
-const metadataHelp = `bootstrap metadata shows this server's metadata: which documents were read and from where,
-what was added from spec.static and the kernel, the server's node name, and what is missing.
-It asks once and does not wait. BGP passwords are hidden.
+const metadataHelp = `bootstrap metadata shows this server's metadata: the documents that were read and their sources,
+the values added from spec.static and the kernel, the node name, and any missing fields.
+It queries the platform once, without retrying. BGP passwords are redacted.
 
-Platform and URL come from this server's cluster file, or from the flags. With --file a
-document is read from disk instead, and the kernel is not asked, so what it would add is
-missing. If a platform has several documents (ec2, openstack, hetzner, nocloud), FILE is a
-directory that contains them under their own names.
+The platform and URL are taken from this server's cluster file, unless you set them with flags.
+--file reads a document from disk instead, and omits the values that the kernel would provide.
+For platforms with several documents (ec2, openstack, hetzner, nocloud), FILE is a directory
+that contains them under their original names.
 
 Usage: bootstrap metadata [--platform NAME] [--url URL] [--file FILE] [-o json]
 
 Examples:
-  bootstrap metadata                      # on a server: its metadata, and the sources
-  bootstrap metadata --platform auto      # on any machine: which platform is this?
+  bootstrap metadata                      # show this server's metadata and its sources
+  bootstrap metadata --platform auto      # detect the platform of any machine
   bootstrap metadata --platform packet --file metadata.json
   bootstrap metadata --platform openstack --file /mnt/openstack/latest -o json
 
-Exit codes: 0 done, 1 the metadata is incomplete, describes another server or gives no valid
-node name, 64 wrong command line, 65 a document cannot be used, 69 the service does not answer,
-77 not root, 78 wrong cluster file.
+Exit codes: 0 success, 1 the metadata is incomplete, describes another server or yields no valid
+node name, 64 usage error, 65 invalid document, 69 the metadata service is unreachable, 77 not
+root, 78 invalid cluster file.
 `
 
 // metadataOptions are the flags of the command.
@@ -51,10 +51,10 @@ type metadataOptions struct{ config, platform, url, document string }
 
 var metadataCommand = cli.Command{
 	Name: "metadata", Help: metadataHelp,
-	Summary: "show this server's metadata, and what follows from it",
+	Summary: "show this server's metadata and node name",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var o metadataOptions
-		set.StringVar(&o.config, "config", layout.ClusterFile, "the cluster `file` of this server")
+		set.StringVar(&o.config, "config", layout.ClusterFile, "this server's cluster `file`")
 		set.StringVar(&o.platform, "platform", "", "the `platform` (default: from the cluster file)")
 		set.StringVar(&o.url, "url", "", "the base `URL` of the metadata service (default: from the cluster file)")
 		set.StringVar(&o.document, "file", "", "read this `file` or directory instead of the platform's documents")
@@ -95,9 +95,9 @@ func (o *metadataOptions) run(ctx context.Context, s cli.Streams, _ []string) er
 		return err
 	}
 	if len(f.Missing) > 0 {
-		missing := fmt.Errorf("what was read has no %s", strings.Join(f.Missing, ", no "))
+		missing := fmt.Errorf("incomplete metadata: missing %s", strings.Join(f.Missing, ", "))
 		if unfit != nil {
-			return fmt.Errorf("%w; and %w", missing, unfit)
+			return fmt.Errorf("%w; %w", missing, unfit)
 		}
 		return missing
 	}
@@ -111,7 +111,7 @@ func nodeOf(spec cluster.Spec, f metadata.Finding, member bool) (string, error) 
 	}
 	name, err := device.NodeName(f.Device.Hostname)
 	if err != nil {
-		return "", fmt.Errorf("this server has no valid node name: %w (rename the server, or write a hostname into spec.static)", err)
+		return "", fmt.Errorf("this server has no valid node name: %w (rename the server, or set a hostname in spec.static)", err)
 	}
 	if len(f.Missing) == 0 && !member && len(spec.Kubernetes.ServiceSubnets) > 0 { // else there is no cluster file
 		_, err = plan.NodeFor(cluster.Cluster{Spec: spec}, f.Device, netip.Addr{})
@@ -163,7 +163,7 @@ func readDocuments(platform, path string) (shape.Documents, error) {
 		for _, s := range shape.All {
 			names = append(names, s.Name)
 		}
-		return nil, cli.Exit(cli.Usage, fmt.Errorf("--file needs --platform, one of %s; it is %q", strings.Join(names, ", "), platform))
+		return nil, cli.Exit(cli.Usage, fmt.Errorf("--file requires --platform to be one of %s, got %q", strings.Join(names, ", "), platform))
 	}
 	info, err := os.Stat(path)
 	if err != nil {
@@ -188,7 +188,7 @@ func readDocuments(platform, path string) (shape.Documents, error) {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("--file: %w", err))
 	}
 	if at := deeper(docs, s.Documents[0]); at != "" {
-		return nil, cli.Exit(cli.Data, fmt.Errorf("--file %s has no %s; give the directory that contains it: %s", path, s.Documents[0], filepath.Join(path, at)))
+		return nil, cli.Exit(cli.Data, fmt.Errorf("--file %s does not contain %s; specify the directory that does: %s", path, s.Documents[0], filepath.Join(path, at)))
 	}
 	return docs, nil
 }
@@ -249,7 +249,7 @@ func printFinding(s cli.Streams, f metadata.Finding, node string) error {
 	}
 	line("switch", d.Switch)
 	line("MACs", strings.Join(d.MACs, ", "))
-	line("events to", d.EventsURL)
+	line("events URL", d.EventsURL)
 	for _, note := range f.Notes {
 		line("note", note)
 	}
@@ -266,7 +266,7 @@ func describeAddress(a device.Address) string {
 		text += ", gateway " + a.Gateway.String()
 	}
 	if a.Block.IsValid() {
-		text += ", of " + a.Block.String()
+		text += ", block " + a.Block.String()
 	}
 	return text
 }

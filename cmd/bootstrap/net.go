@@ -27,41 +27,41 @@ var netCommand = cli.Command{
 		Intro:    "bootstrap net shows and resets this server's addresses and routes, and configures other\nBGP speakers.\n\nUsage: bootstrap net COMMAND [flags]\n\n",
 		End: `
 Examples:
-  bootstrap net status                    # Elastic IPs, routes and BGP sessions of this server
-  bootstrap net render                    # for MetalLB, Calico or Cilium
+  bootstrap net status                    # show this server's Elastic IPs, routes and BGP sessions
+  bootstrap net render                    # print configuration for MetalLB, Calico or Cilium
 
-Exit codes: 0 done, 64 wrong command line. bootstrap net COMMAND --help says more.
+Exit codes: 0 success, 64 usage error. Run bootstrap net COMMAND --help for more information.
 `,
 	},
 }
 
-const netRenderHelp = `bootstrap net render prints the Kubernetes objects that configure the speaker of
-spec.network.bgp.services (MetalLB, Calico or Cilium, which you install) to announce
-spec.network.loadBalancer.pools to the routers in this server's metadata. docs/network.md
-explains them.
+const netRenderHelp = `bootstrap net render prints the Kubernetes objects that configure the speaker selected in
+spec.network.bgp.services (MetalLB, Calico or Cilium, which you install yourself). They make it
+announce spec.network.loadBalancer.pools to the routers listed in this server's metadata.
+See docs/network.md for details.
 
-If all servers have the same routers, the objects are for all nodes. If each server has its
-own, such as the gateway of its /31, they are for its node only: run this on every server
-that announces Services, and apply each result. With platform static the cluster file
-describes all servers, and one run is enough.
+If all servers share the same routers, the objects apply to all nodes. If each server has its
+own routers, such as the gateway of its /31, the objects apply only to this node. In that case,
+run the command on every server that announces Services and apply each result. With the static
+platform, the cluster file describes all servers, so one run is enough.
 
 Usage: bootstrap net render [--with-secrets]
 
 Examples:
-  bootstrap net render                    # without Secrets
+  bootstrap net render                    # omit Secrets
   bootstrap net render --with-secrets | kubectl --kubeconfig /etc/kubernetes/admin.conf apply --server-side -f -
 
-Exit codes: 0 done, 64 wrong command line, 65 the stored metadata cannot be read, 69 there
-is none yet, 77 not root, 78 cluster file or metadata do not allow it.
+Exit codes: 0 success, 64 usage error, 65 invalid stored metadata, 69 no metadata stored yet,
+77 not root, 78 invalid or unsuitable cluster file or metadata.
 `
 
 var netRenderCommand = cli.Command{
 	Name: "render", Help: netRenderHelp,
-	Summary: "print the configuration of the speaker for Services",
+	Summary: "print BGP configuration for MetalLB, Calico or Cilium",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		config := set.String("config", layout.ClusterFile, "the cluster `file` of this server")
-		stored := set.String("device", layout.Device, "the `file` with this server's metadata, stored by the agent")
-		secrets := set.Bool("with-secrets", false, "also print the Secrets with the BGP passwords")
+		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
+		stored := set.String("device", layout.Device, "the metadata `file` stored by the agent")
+		secrets := set.Bool("with-secrets", false, "include the Secrets that contain BGP passwords")
 		return func(_ context.Context, s cli.Streams, _ []string) error {
 			c, err := readEffective(*config)
 			if err != nil {
@@ -84,10 +84,10 @@ var netRenderCommand = cli.Command{
 				return err
 			}
 			if n := all - len(documents); n > 0 {
-				fmt.Fprintf(s.Err, "bootstrap net render: left out: %d with BGP passwords (Secrets); --with-secrets prints them\n", n)
+				fmt.Fprintf(s.Err, "bootstrap net render: omitted %s with BGP passwords; add --with-secrets to include them\n", plural(n, "Secret"))
 			}
 			if own := func(d speakers.Document) bool { return d.Node != "" }; len(servers) == 1 && slices.ContainsFunc(documents, own) {
-				fmt.Fprintf(s.Err, "bootstrap net render: these peers are for node %s only: run this on every server that announces Services\n", servers[0].Node)
+				fmt.Fprintf(s.Err, "bootstrap net render: these peers apply only to node %s; run this command on every server that announces Services\n", servers[0].Node)
 			}
 			_, err = s.Out.Write(out)
 			return err
@@ -120,25 +120,25 @@ func describedServers(c cluster.Cluster, stored string) ([]speakers.Server, erro
 	return servers, nil
 }
 
-const netRoutesHelp = `bootstrap net routes adds the routes to the top-of-rack routers from the stored metadata.
-muster-routes.service runs it at boot, before the kubelet; later the agent maintains them.
-It does not change addresses on lo.
+const netRoutesHelp = `bootstrap net routes adds the routes to the top-of-rack routers, using the stored metadata.
+muster-routes.service runs it at boot, before the kubelet starts. After that, the agent
+maintains the routes. The command does not change addresses on lo.
 
 Usage: bootstrap net routes
 
 Examples:
-  systemctl status muster-routes         # whether it worked at this boot
-  bootstrap net routes                   # again, by hand
+  systemctl status muster-routes         # show the result for the current boot
+  bootstrap net routes                   # add the routes manually
 
-Exit codes: 0 done, 1 not within 10 s, with the reason, 64 wrong command line, 65 the stored
-metadata cannot be read, 69 there is none yet, 77 not root.
+Exit codes: 0 success, 1 the routes could not be added within 10 s, 64 usage error, 65 invalid
+stored metadata, 69 no metadata stored yet, 77 not root.
 `
 
 var netRoutesCommand = cli.Command{
 	Name: "routes", Help: netRoutesHelp, Root: changesNetwork,
-	Summary: "add the routes to the routers (muster-routes.service)",
+	Summary: "add routes to the top-of-rack routers (muster-routes.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		stored := set.String("device", layout.Device, "the `file` with this server's metadata, stored by the agent")
+		stored := set.String("device", layout.Device, "the metadata `file` stored by the agent")
 		state := set.String("state", layout.NetworkState, "the `file` that lists muster's IPv6 addresses")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			d, err := storedDevice(*stored)
@@ -150,22 +150,22 @@ var netRoutesCommand = cli.Command{
 	},
 }
 
-const netResetHelp = `bootstrap net reset removes muster's addresses, routes and firewall from this server. First it
-withdraws the Elastic IPs, by stopping the speaker or removing muster's kube-vip pod. Then it
-removes them from lo and closes their connections, and removes the routes to the top-of-rack
-routers and the table inet muster of nftables. It leaves alone what others added. A running
-agent would restore everything, so the command refuses while it runs.
+const netResetHelp = `bootstrap net reset removes muster's addresses, routes and firewall from this server. It first
+withdraws the Elastic IPs by stopping the speaker or removing muster's kube-vip pod. It then
+removes them from lo, closes their connections, and deletes the routes to the top-of-rack
+routers and the nftables table inet muster. Configuration added by other software is kept.
 
-Without --yes it only shows what it would do.
+The command is refused while the agent is running, because the agent would undo the changes.
+
+Without --yes, this is a dry run.
 
 Usage: bootstrap net reset [--yes] [--while-agent-runs]
 
 Examples:
-  bootstrap net reset                    # what would be removed
+  bootstrap net reset                    # show what would be removed
   systemctl stop muster && bootstrap net reset --yes
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 77 not root, or the agent
-is running.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 77 not root, or the agent is running.
 `
 
 // netReset is one run of the command.
@@ -183,8 +183,8 @@ var netResetCommand = cli.Command{
 		set.StringVar(&r.State, "state", r.State, "the `file` that lists muster's IPv6 addresses")
 		set.StringVar(&r.agent, "socket", layout.Socket, "the `path` of the agent's socket")
 		set.StringVar(&r.Speaker, "speaker", r.Speaker, "the `path` of the speaker's socket")
-		set.BoolVar(&r.yes, "yes", false, "do it")
-		set.BoolVar(&r.force, "while-agent-runs", false, "do it even if the agent runs and restores everything")
+		set.BoolVar(&r.yes, "yes", false, yesUsage)
+		set.BoolVar(&r.force, "while-agent-runs", false, "proceed even if the agent is running and will undo the changes")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			return r.run(ctx, s.Out, s.Err)
 		}
@@ -193,7 +193,7 @@ var netResetCommand = cli.Command{
 
 func (r netReset) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if !r.force && ipc.Answers(ctx, r.agent) {
-		return cli.Exit(cli.Permission, errors.New("the agent is running and would restore everything within a second: run systemctl stop muster first, or add --while-agent-runs"))
+		return cli.Exit(cli.Permission, errors.New("the agent is running and would undo the changes within a second: run systemctl stop muster first, or add --while-agent-runs"))
 	}
 	found, err := r.Look(ctx, quietLog(stderr))
 	warnForeign(stderr, found)
@@ -206,10 +206,10 @@ func (r netReset) run(ctx context.Context, stdout, stderr io.Writer) error {
 	}
 	switch {
 	case len(lines) == 0:
-		fmt.Fprintln(stdout, "There is nothing to remove.")
+		fmt.Fprintln(stdout, "Nothing to remove.")
 		return nil
 	case !r.yes:
-		fmt.Fprintln(stdout, "Nothing was done: add --yes to do it.")
+		fmt.Fprintln(stdout, dryRun)
 		return nil
 	}
 	if err := found.Remove(ctx); err != nil {
@@ -222,6 +222,6 @@ func (r netReset) run(ctx context.Context, stdout, stderr io.Writer) error {
 // warnForeign tells of a kube-vip that stays.
 func warnForeign(stderr io.Writer, found machine.NetworkRemains) {
 	if found.Foreign != "" {
-		fmt.Fprintf(stderr, "bootstrap net reset: %s is not muster's, and kube-vip may keep announcing until you remove it\n", found.Foreign)
+		fmt.Fprintf(stderr, "bootstrap net reset: %s is not managed by muster; kube-vip may keep announcing until you remove it\n", found.Foreign)
 	}
 }

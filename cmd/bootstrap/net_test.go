@@ -131,21 +131,21 @@ func TestNetStatusAndPlan(t *testing.T) {
 	// No API server is here, so the Elastic IP should go.
 	mustDo(t, ours.Apply(t.Context(), order))
 	expect("all is there", "plan", "remove 198.51.100.92/32 on lo\n")
-	expect("all is there", "status", `ON LO, ROUTES, FIREWALL                      WANTED  THERE
-198.51.100.92/32                             no      yes
-169.254.255.1 via 10.99.14.8 src 10.99.14.9  yes     yes
-169.254.255.2 via 10.99.14.8 src 10.99.14.9  yes     yes
-table inet muster                            no      no
-differs: remove 198.51.100.92/32 on lo
+	expect("all is there", "status", `RESOURCE                                     DESIRED  PRESENT
+198.51.100.92/32                             no       yes
+169.254.255.1 via 10.99.14.8 src 10.99.14.9  yes      yes
+169.254.255.2 via 10.99.14.8 src 10.99.14.9  yes      yes
+table inet muster                            no       no
+pending change: remove 198.51.100.92/32 on lo
 firewall: off: this server has no public address
 API server: the cluster CA is not there yet: stat /etc/kubernetes/pki/ca.crt: no such file or directory
 `, "--speaker", nobody)
 	mustDo(t, ours.RemoveAddress(t.Context(), netip.MustParsePrefix("198.51.100.92/32")))
-	expect("all is right", "plan", "nothing to change: everything is as planned\n")
+	expect("all is right", "plan", "no changes: the network matches the desired state\n")
 
 	socket, up := speaking(t)
 	text := run("status", "--speaker", socket)
-	for _, want := range []string{"\nBGP SESSION TO  STATE        FOR\n169.254.255.1   established  1m3", "\nannounced: 198.51.100.92/32\nBGP session to 169.254.255.2 is active: no route to 169.254.255.2\n"} {
+	for _, want := range []string{"\nBGP PEER       STATE        SINCE\n169.254.255.1  established  1m3", "\nannounced: 198.51.100.92/32\nBGP session to 169.254.255.2 is active: no route to 169.254.255.2\n"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("net status lacks %q:\n%s", want, text)
 		}
@@ -222,18 +222,18 @@ remove the firewall, the table inet muster of nftables
 		stops  int
 		stderr string
 	}{
-		{"dry", func(*netReset) {}, said + "Nothing was done: add --yes to do it.\n", "", 0, all, 0, ""},
-		{"under an agent", func(r *netReset) { r.yes, r.agent = true, speaker }, "", "the agent is running and would restore everything", cli.Permission, all, 0, ""},
+		{"dry", func(*netReset) {}, said + "Dry run: nothing was changed. Add --yes to proceed.\n", "", 0, all, 0, ""},
+		{"under an agent", func(r *netReset) { r.yes, r.agent = true, speaker }, "", "the agent is running and would undo the changes", cli.Permission, all, 0, ""},
 		{"the speaker stays", func(r *netReset) {
 			r.yes, r.StopSpeaker = true, func(context.Context) error { return errors.New("it hangs") }
 		}, said, "nothing was removed, because the speaker did not stop: it hangs", cli.Failed, all, 0, ""},
 		{"done", func(r *netReset) { r.yes = true }, said + "Done.\n", "", 0, left, 1, ""},
-		{"all is gone", func(r *netReset) { r.yes, r.Speaker = true, nobody }, "There is nothing to remove.\n", "", 0, left, 0, ""},
+		{"all is gone", func(r *netReset) { r.yes, r.Speaker = true, nobody }, "Nothing to remove.\n", "", 0, left, 0, ""},
 		{"told to, under an agent and beside a kube-vip of others", func(r *netReset) {
 			mustDo(t, ours.Apply(t.Context(), order))
 			guarded = true
 			r.yes, r.force, r.agent, r.KubeVIP = true, true, speaker, args[1] // a file that is no pod of muster's
-		}, said + "Done.\n", "", 0, left, 1, "bootstrap net reset: " + args[1] + " is not muster's, and kube-vip may keep announcing until you remove it\n"},
+		}, said + "Done.\n", "", 0, left, 1, "bootstrap net reset: " + args[1] + " is not managed by muster; kube-vip may keep announcing until you remove it\n"},
 	} {
 		if tc.there == all || tc.name == "done" {
 			mustDo(t, ours.Apply(t.Context(), order))
@@ -293,7 +293,7 @@ func TestNetRoutes(t *testing.T) {
 	if err := machine.LayRoutes(ended, state, order.Routes, quietLog(t.Output())); err == nil || !strings.Contains(err.Error(), "the source 10.99.14.9 is on no interface") && !errors.Is(err, context.Canceled) {
 		t.Errorf("without the private address: %v", err)
 	}
-	if code, _, stderr := bootstrapRun(t, "net", "routes", "--device", filepath.Join(t.TempDir(), "none")); code != cli.Unavailable || !strings.Contains(stderr, "reading the stored metadata") {
+	if code, _, stderr := bootstrapRun(t, "net", "routes", "--device", filepath.Join(t.TempDir(), "none")); code != cli.Unavailable || !strings.Contains(stderr, "cannot read the stored metadata") {
 		t.Errorf("without metadata: exit code %d, %s", code, stderr)
 	}
 }

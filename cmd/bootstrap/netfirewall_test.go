@@ -56,7 +56,7 @@ func TestNetFirewall(t *testing.T) {
 			t.Errorf("%s: net plan, expected %q:\n%s", step, change, plan)
 		}
 		status := run("status", "--speaker", nobody)
-		if !strings.Contains(status, "\ntable inet muster                            "+row+"\n") || change != "" && !strings.Contains(status, "\ndiffers: "+change) {
+		if !strings.Contains(status, "\ntable inet muster                            "+row+"\n") || change != "" && !strings.Contains(status, "\npending change: "+change) {
 			t.Errorf("%s: net status, expected %q and %q:\n%s", step, row, change, status)
 		}
 		schema, err := jsonschema.NewCompiler().Compile("../../docs/net.schema.json")
@@ -68,18 +68,18 @@ func TestNetFirewall(t *testing.T) {
 		}
 	}
 	const ours = " the firewall, the table inet muster of nftables"
-	expect("no table", "add"+ours, "yes     no")
+	expect("no table", "add"+ours, "yes      no")
 	keep(t, file, order)
-	expect("as the agent wrote it", "", "yes     yes")
+	expect("as the agent wrote it", "", "yes      yes")
 	nft("insert", "rule", "inet", "muster", "guard", "accept")
-	expect("somebody added a rule", "correct"+ours, "yes     yes")
+	expect("somebody added a rule", "correct"+ours, "yes      yes")
 	keep(t, file, order)
 	more := firewallMode(t, args, cluster.FirewallOn, "203.0.113.0/24")
-	expect("the cluster file trusts more", "correct"+ours, "yes     yes")
+	expect("the cluster file trusts more", "correct"+ours, "yes      yes")
 	keep(t, file, more)
-	expect("and the agent knows", "", "yes     yes")
+	expect("and the agent knows", "", "yes      yes")
 	firewallMode(t, args, cluster.FirewallOff)
-	expect("switched off", "remove"+ours, "no      yes")
+	expect("switched off", "remove"+ours, "no       yes")
 
 	nft("add", "table", "inet", "filter")
 	r := netReset{agent: nobody, yes: true, NetworkReset: machine.NewNetworkReset()}
@@ -89,11 +89,11 @@ func TestNetFirewall(t *testing.T) {
 	if tables := nft("list", "tables"); tables != "table inet filter\n" || stdout.String() != "remove"+ours+"\nDone.\n" {
 		t.Errorf("net reset said %q and left %q", stdout.String(), tables)
 	}
-	expect("after net reset", "", "no      no")
+	expect("after net reset", "", "no       no")
 
 	t.Setenv("PATH", nobody)
 	firewallMode(t, args, cluster.FirewallOn)
-	expect("without nft", "firewall: list the table inet muster: nft is not installed", "yes     no")
+	expect("without nft", "firewall: list the table inet muster: nft is not installed", "yes      no")
 	var report machine.NetworkReport
 	mustDo(t, json.Unmarshal([]byte(run("plan", "-o", "json")), &report))
 	if last := report.Changes[len(report.Changes)-1]; last.Do != "blocked" {

@@ -75,10 +75,10 @@ func TestNetResetKubeVIP(t *testing.T) {
 		yes, hangs        bool
 		says, fails, onLo string
 	}{
-		{"dry", false, false, said + "Nothing was done: add --yes to do it.\n", "", both},
+		{"dry", false, false, said + "Dry run: nothing was changed. Add --yes to proceed.\n", "", both},
 		{"it stays", true, true, said, "no address, route or firewall was removed: it hangs", both},
 		{"done", true, false, said + "Done.\n", "", other},
-		{"again", true, false, "There is nothing to remove.\n", "", other},
+		{"again", true, false, "Nothing to remove.\n", "", other},
 	} {
 		r.yes, hangs = step.yes, step.hangs
 		var stdout, stderr bytes.Buffer

@@ -34,7 +34,7 @@ func TestNetResetTakesTheRules(t *testing.T) {
 	for _, step := range []struct {
 		yes  bool
 		says string
-	}{{false, line + "Nothing was done: add --yes to do it.\n"}, {true, line + "Done.\n"}, {true, "There is nothing to remove.\n"}} {
+	}{{false, line + "Dry run: nothing was changed. Add --yes to proceed.\n"}, {true, line + "Done.\n"}, {true, "Nothing to remove.\n"}} {
 		r := netReset{yes: step.yes, agent: nobody, NetworkReset: machine.NetworkReset{State: state, Speaker: nobody, KubeVIP: nobody, Guarded: unguarded, Unguard: unguarded}}
 		var stdout, stderr bytes.Buffer
 		if err := r.run(t.Context(), &stdout, &stderr); err != nil || stdout.String() != step.says || stderr.Len() > 0 {

@@ -17,13 +17,13 @@ import (
 	"github.com/mustermetal/muster/pkg/machine"
 )
 
-const netStatusHelp = `bootstrap net status compares this server's network with what it should be: the Elastic IPs
-on lo, the routes to the top-of-rack routers, and the firewall. It also shows the state of
-each BGP session, and for each address of a Service whether this server announces it, or why
-not.
+const netStatusHelp = `bootstrap net status compares this server's network configuration with the desired state: the
+Elastic IPs on lo, the routes to the top-of-rack routers, and the firewall. It also shows the
+state of each BGP session, and whether this server is announcing each Service address and, if
+not, why.
 
-What should be there depends on the cluster file, the stored metadata, and whether this
-server's API server is ready. The command works without the agent.
+The desired state depends on the cluster file, the stored metadata and the readiness of the
+local API server. The command does not require the agent.
 
 Usage: bootstrap net status [-o table|json]
 
@@ -31,20 +31,20 @@ Examples:
   bootstrap net status
   bootstrap net status -o json | jq '.speaker.peers[] | select(.state != "established")'
 
-Exit codes: 0 done, whatever it found, 64 wrong command line, 65 the stored metadata
-cannot be read, 69 there is none yet, 77 not root, 78 the cluster file is wrong.
+Exit codes: 0 success (even if there are differences), 64 usage error, 65 invalid stored
+metadata, 69 no metadata stored yet, 77 not root, 78 invalid cluster file.
 `
 
-const netPlanHelp = `bootstrap net plan shows what the agent would change now: addresses on lo, routes and the
-firewall. It changes nothing.
+const netPlanHelp = `bootstrap net plan shows the changes that the agent would make to the addresses on lo, the routes
+and the firewall. It does not apply them.
 
 Usage: bootstrap net plan [-o table|json]
 
 Examples:
-  bootstrap net plan                     # what is missing or wrong, if anything
+  bootstrap net plan                     # list pending changes
 
-Exit codes: 0 done, whatever it found, 64 wrong command line, 65 the stored metadata
-cannot be read, 69 there is none yet, 77 not root, 78 the cluster file is wrong.
+Exit codes: 0 success (even if there are differences), 64 usage error, 65 invalid stored
+metadata, 69 no metadata stored yet, 77 not root, 78 invalid cluster file.
 `
 
 // netView is what net status and net plan look at.
@@ -55,10 +55,10 @@ type netView struct {
 
 func (v *netView) flags(set *flag.FlagSet) {
 	set.String("o", "table", "the output `format`: table or json")
-	set.StringVar(&v.config, "config", layout.ClusterFile, "the cluster `file` of this server")
-	set.StringVar(&v.device, "device", layout.Device, "the `file` with this server's metadata, stored by the agent")
+	set.StringVar(&v.config, "config", layout.ClusterFile, "this server's cluster `file`")
+	set.StringVar(&v.device, "device", layout.Device, "the metadata `file` stored by the agent")
 	set.StringVar(&v.State, "state", layout.NetworkState, "the `file` that lists muster's IPv6 addresses")
-	set.StringVar(&v.Firewall, "firewall", layout.FirewallState, "the `file` that records the firewall's correct table")
+	set.StringVar(&v.Firewall, "firewall", layout.FirewallState, "the `file` that records the expected firewall table")
 }
 
 func (v *netView) look(ctx context.Context, stderr io.Writer) (machine.NetworkReport, error) {
@@ -75,7 +75,7 @@ func (v *netView) look(ctx context.Context, stderr io.Writer) (machine.NetworkRe
 
 var netStatusCommand = cli.Command{
 	Name: "status", Help: netStatusHelp,
-	Summary: "compare addresses, routes and firewall with the plan; show BGP sessions",
+	Summary: "show addresses, routes, firewall and BGP sessions",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var v netView
 		v.flags(set)
@@ -95,7 +95,7 @@ var netStatusCommand = cli.Command{
 
 var netPlanCommand = cli.Command{
 	Name: "plan", Help: netPlanHelp,
-	Summary: "show what the agent would change now",
+	Summary: "show the network changes that the agent would make",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var v netView
 		v.flags(set)
@@ -111,7 +111,7 @@ var netPlanCommand = cli.Command{
 				fmt.Fprintln(s.Out, c.Text)
 			}
 			if len(report.Changes) == 0 {
-				fmt.Fprintln(s.Out, "nothing to change: everything is as planned")
+				fmt.Fprintln(s.Out, "no changes: the network matches the desired state")
 			}
 			return nil
 		}
@@ -122,12 +122,12 @@ var netPlanCommand = cli.Command{
 // line for what a person should read.
 func writeNetwork(w io.Writer, r machine.NetworkReport, now time.Time) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "ON LO, ROUTES, FIREWALL\tWANTED\tTHERE")
+	fmt.Fprintln(table, "RESOURCE\tDESIRED\tPRESENT")
 	for _, line := range networkLines(r) {
 		fmt.Fprintf(table, "%s\t%s\t%s\n", line.what, yes(line.wanted), line.there)
 	}
 	if r.Speaker != nil {
-		fmt.Fprintln(table, "\nBGP SESSION TO\tSTATE\tFOR")
+		fmt.Fprintln(table, "\nBGP PEER\tSTATE\tSINCE")
 		for _, p := range r.Speaker.Peers {
 			age := "-"
 			if !p.Since.IsZero() {
@@ -141,7 +141,7 @@ func writeNetwork(w io.Writer, r machine.NetworkReport, now time.Time) error {
 		return err
 	}
 	for _, c := range r.Changes {
-		fmt.Fprintf(w, "differs: %s\n", c.Text)
+		fmt.Fprintf(w, "pending change: %s\n", c.Text)
 	}
 	if why := r.Desired.Firewall.Why; why != "" {
 		fmt.Fprintf(w, "firewall: off: %s\n", why)
@@ -175,7 +175,7 @@ func writeServices(w io.Writer, services []machine.NetworkService, now time.Time
 	for _, s := range services {
 		announced := now.Sub(s.Since).Truncate(time.Second).String()
 		if !s.Announced {
-			announced = "no: " + oneLine(cmp.Or(s.Why, "the speaker does not say why"))
+			announced = "no: " + oneLine(cmp.Or(s.Why, "no reason reported"))
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", cmp.Or(s.Service, "?"), s.Address, s.Policy, announced)
 	}
@@ -217,7 +217,7 @@ func there(ours bool) string {
 	if ours {
 		return "yes"
 	}
-	return "yes, not ours"
+	return "yes (unmanaged)"
 }
 
 func yes(b bool) string {
@@ -232,5 +232,5 @@ func prefixes(ps []netip.Prefix) string {
 	for _, p := range ps {
 		out = append(out, p.String())
 	}
-	return cmp.Or(strings.Join(out, " "), "nothing")
+	return cmp.Or(strings.Join(out, " "), "none")
 }

@@ -10,44 +10,45 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-const quorumHelp = `bootstrap quorum --majority lets a majority of the expected servers decide (N/2+1), if
+const quorumHelp = `bootstrap quorum --majority lowers the quorum to a majority of the expected servers (N/2+1) if
 spec.servers.quorum requires more. Use it if some of the expected servers will never boot.
-The lower quorum is saved to disk, and the visible servers are told.
+The new quorum is saved to disk and sent to all reachable servers.
 
-Without --yes it only shows what would happen, and the risks.
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap quorum --majority [--yes]
 
 Examples:
-  bootstrap quorum --majority            # what would happen
-  bootstrap quorum --majority --yes      # do it, on one of the waiting servers
+  bootstrap quorum --majority            # dry run
+  bootstrap quorum --majority --yes      # lower the quorum; run on any waiting server
 
-Exit codes: 0 done, 64 wrong command line, 69 the agent does not answer, 77 refused, with
-the reason, or not root.
+Exit codes: 0 success, 64 usage error, 69 the agent is not responding, 77 refused or not root.
 `
 
-var quorumCommand = act("quorum", "let a majority decide if some servers never boot", quorumHelp, 0, func(set *flag.FlagSet) func(string) (struct{}, error) {
-	majority := set.Bool("majority", false, "let a majority of the expected servers decide")
+var quorumCommand = act("quorum", "lower the quorum to a majority if some servers will never boot", quorumHelp, 0, func(set *flag.FlagSet) func(string) (struct{}, error) {
+	majority := set.Bool("majority", false, "lower the quorum to a majority of the expected servers")
 	return func(string) (_ struct{}, err error) {
 		if !*majority {
-			err = errors.New("--majority is missing: a quorum can only be lowered to a majority")
+			err = errors.New("--majority is required: the quorum can only be lowered to a majority")
 		}
 		return struct{}{}, err
 	}
 })
 
-const supersedeHelp = `bootstrap supersede replaces the server that was elected to create the first control plane,
-if it is permanently gone. Power it off first: muster cannot know whether it is still running,
-and a mistake leads to two clusters. Run the command on a server that may become a control
-plane. That server leads the next epoch, once a majority of all servers votes for it, without
-the dead one. bootstrap status shows the epoch and the hardware ID; if you give a wrong one,
-the command shows the right one.
+const supersedeHelp = `bootstrap supersede replaces the server that was elected to create the first control plane, if
+that server is permanently lost. Power it off first: muster cannot detect whether it is still
+running, and if it is, you end up with two clusters.
 
-It is possible only until a second etcd member votes. If the cluster is already sealed,
-everything in it is lost: --lose-cluster lists the nodes that joined and must be reset, as
-shown by the command, or none.
+Run the command on a server that is eligible to be a control plane. That server leads the next
+epoch once a majority of all servers has voted for it; the lost server does not vote. bootstrap
+status shows the epoch and the hardware ID. If you pass a wrong value, the error shows the
+correct one.
 
-Without --yes it only shows what would happen, and the risks.
+You can supersede a leader only until etcd has a second voting member. If the cluster is already
+sealed, all its data is lost. In that case, set --lose-cluster to the nodes that have joined and
+must be reset (the command lists them), or to none.
+
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap supersede --epoch E --confirm-dead HW [--lose-cluster NAMES] [--yes]
 
@@ -56,17 +57,17 @@ Examples:
   bootstrap supersede --epoch 0 --confirm-dead 4c4c454400513610804cb4c04f4a3132 --yes
   bootstrap supersede --epoch 0 --confirm-dead 4c4c454400513610804cb4c04f4a3132 --lose-cluster w1,w2 --yes
 
-Exit codes: 0 done, or started with --yes, 64 wrong command line, 69 the agent does not
-answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success (with --yes: the vote has started), 64 usage error, 69 the agent is not
+responding, 77 refused or not root.
 `
 
 var supersedeCommand = act("supersede", "replace a lost server that was elected to create the first control plane", supersedeHelp, 0, func(set *flag.FlagSet) func(string) (supersedeAct, error) {
-	epoch := set.Int64("epoch", -1, "the `epoch` whose GO is superseded")
-	dead := set.String("confirm-dead", "", "the `hardware ID` of the server that has GO, which is powered off")
+	epoch := set.Int64("epoch", -1, "the `epoch` to supersede")
+	dead := set.String("confirm-dead", "", "the `hardware ID` of the powered-off server that holds GO")
 	lose := set.String("lose-cluster", "", "the `nodes` that joined the sealed cluster and must be reset, or none")
 	return func(string) (supersedeAct, error) {
 		if *epoch < 0 || *dead == "" {
-			return supersedeAct{}, errors.New("--epoch and --confirm-dead are both needed: bootstrap status shows them")
+			return supersedeAct{}, errors.New("--epoch and --confirm-dead are required (bootstrap status shows their values)")
 		}
 		return supersedeAct{Epoch: uint64(*epoch), Dead: *dead, Lose: *lose}, nil
 	}

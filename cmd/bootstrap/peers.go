@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,21 +12,22 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
+	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const peersHelp = `bootstrap peers shows where this server looks for other servers, and what it found: every
-address, which method of spec.discovery found it, and whether a server of the cluster
-answers there. Each server has its own list.
+const peersHelp = `bootstrap peers shows the state of peer discovery on this server. It lists each discovered
+address, the spec.discovery method that found it, and whether a server of this cluster responds
+at that address. Each server keeps its own list.
 
 Usage: bootstrap peers [-o table|json]
 
 Examples:
-  bootstrap peers                        # why does this server see no others?
+  bootstrap peers                        # find out why this server has no peers
   bootstrap peers -o json | jq '.found[] | select(.answered | not) | .address'
 
-Exit codes: 0 done, 69 the agent does not answer, or is not looking for others yet (bootstrap
-status shows what it waits for), 77 not root.
+Exit codes: 0 success, 69 the agent is not responding or has not started discovery yet (see
+bootstrap status), 77 not root.
 `
 
 // peersVersion is the version of what peers -o json prints (docs/formats.md).
@@ -38,7 +40,11 @@ type peerList struct {
 	member.Discovery
 }
 
-var peersCommand = view("peers", "show where this server looks for others, and what it found", peersHelp, readPeers, writePeers)
+var peersCommand = cli.Command{
+	Name: "peers", Help: peersHelp,
+	Summary: "show peer discovery methods and the addresses they found",
+	Flags:   func(set *flag.FlagSet) cli.Run { return view(set, readPeers, writePeers) },
+}
 
 // handlePeers serves the list on the socket.
 func handlePeers(mux *http.ServeMux, server *bootstrap.Server) {
@@ -61,18 +67,18 @@ func readPeers(ctx context.Context, socket string) (peerList, error) {
 // is 80 columns wide, sentences are not.
 func writePeers(w io.Writer, list peerList) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "WAY\tFOUND\tTRIED\tSTATE")
+	fmt.Fprintln(table, "METHOD\tFOUND\tTRIED\tSTATE")
 	for _, way := range list.Ways {
-		state := "looks"
+		state := "active"
 		switch {
 		case way.Resting != "":
-			state = "rests"
+			state = "paused"
 		case way.Problem != "":
-			state = "fails"
+			state = "failing"
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", way.Name, way.Found, ago(way.Tried, list.Time), state)
 	}
-	fmt.Fprintln(table, "\t\t\t\nADDRESS\tANSWERS\tASKED\tNAME\tHARDWARE\tFOUND BY")
+	fmt.Fprintln(table, "\t\t\t\nADDRESS\tREACHABLE\tPROBED\tNAME\tHARDWARE\tFOUND BY")
 	for _, f := range list.Found {
 		answers := "no"
 		if f.Answered {
@@ -88,7 +94,7 @@ func writePeers(w io.Writer, list peerList) error {
 			fmt.Fprintf(w, "%s: %s\n", way.Name, oneLine(way.Problem))
 		}
 		if way.Resting != "" {
-			fmt.Fprintf(w, "%s rests: %s\n", way.Name, way.Resting)
+			fmt.Fprintf(w, "%s is paused: %s\n", way.Name, way.Resting)
 		}
 	}
 	return nil

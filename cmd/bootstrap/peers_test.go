@@ -69,7 +69,7 @@ func TestPeersUnavailable(t *testing.T) {
 	other := agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":2}`) })
 	for name, tt := range map[string]struct{ socket, want string }{
 		"early":           {early, "this server does not look for others yet: it is in phase"},
-		"another version": {other, "speaks version 2 of peers, this program 1; systemctl restart muster"},
+		"another version": {other, "returned peers version 2, but this binary expects version 1; run systemctl restart muster"},
 		"an old agent":    {agentAt(t, http.NotFound), "answers 404 Not Found, expected 200 OK"},
 	} {
 		code, stdout, stderr := bootstrapRun(t, "peers", "--socket", tt.socket)

@@ -16,27 +16,26 @@ import (
 	"github.com/mustermetal/muster/pkg/machine"
 )
 
-const resetHelp = `bootstrap reset returns this server to its state before the first boot with muster. It stops
-the pods, and removes muster's addresses, routes and firewall and all files of kubeadm, etcd
-and muster, including keys and the vote. It keeps the files from the user-data, binaries,
-downloaded artifacts and container images. When muster.service starts again, the server is a
-new instance, as after a reinstallation.
+const resetHelp = `bootstrap reset reverts this server to its state before its first boot with muster. It stops the
+pods and removes muster's addresses, routes and firewall. It also deletes all kubeadm, etcd and
+muster state, including keys and the server's vote. It keeps the files from the user-data,
+binaries, downloaded artifacts and container images. The next time muster.service starts, the
+server is a new instance, as if it had been reinstalled.
 
-It refuses while a cluster depends on this server. If it is interrupted, run it again: it
-continues. Reboot afterwards, to clear what kube-proxy and the network add-on left in the
-kernel.
+The command is refused while a cluster depends on this server. If it is interrupted, run it
+again to resume. Reboot afterwards to clear the kernel state left by kube-proxy and the network
+add-on.
 
-Without --yes it only shows what would happen, and the risks.
+Without --yes, this is a dry run that also lists the risks.
 
 Usage: bootstrap reset [--yes] [--force]
 
 Examples:
-  bootstrap reset                        # what would be removed
+  bootstrap reset                        # show what would be removed
   bootstrap reset --yes && systemctl reboot
-  bootstrap reset --force                # why it is refused, and the risks of --force
+  bootstrap reset --force                # show the risks of forcing a refused reset
 
-Exit codes: 0 done, 1 failed (run it again), 64 wrong command line, 77 refused, with the
-reason, or not root.
+Exit codes: 0 success, 1 failed (retry), 64 usage error, 77 refused or not root.
 `
 
 // reset is one run of the command.
@@ -47,12 +46,12 @@ type reset struct {
 
 var resetCommand = cli.Command{
 	Name: "reset", Help: resetHelp, Root: changesNetwork,
-	Summary: "return this server to its state before the first boot",
+	Summary: "revert this server to its state before the first boot",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var r reset
-		set.BoolVar(&r.yes, "yes", false, "do it")
-		set.BoolVar(&r.force, "force", false, "do it even if a cluster depends on this server")
-		config := set.String("config", layout.ClusterFile, "the cluster `file` of this server")
+		set.BoolVar(&r.yes, "yes", false, yesUsage)
+		set.BoolVar(&r.force, "force", false, "reset even if a cluster depends on this server")
+		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			c, err := readCluster(*config)
 			if err != nil { // a reset is the way out of a wrong file too
@@ -88,19 +87,19 @@ func (r reset) run(ctx context.Context, c cluster.Cluster, stdout, stderr io.Wri
 	}
 	lines := found.Lines()
 	if len(lines) == 0 {
-		fmt.Fprintln(stdout, "There is nothing to reset.")
+		fmt.Fprintln(stdout, "Nothing to reset.")
 		return nil
 	}
 	for _, line := range slices.Concat(lines, danger) {
 		fmt.Fprintln(stdout, line)
 	}
 	if !r.yes {
-		fmt.Fprintln(stdout, "Nothing was done: add --yes to do it.")
+		fmt.Fprintln(stdout, dryRun)
 		return nil
 	}
 	if err := found.Remove(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintln(stdout, "Done. Reboot: this server then joins as a new instance, or stays out if you run systemctl disable muster first.")
+	fmt.Fprintln(stdout, "Reset complete. Reboot to join as a new instance. To keep this server out of the cluster, run systemctl disable muster first.")
 	return nil
 }

@@ -143,7 +143,7 @@ remove /run/muster/announce.json
 remove /var/lib/muster/directory-e0-g0.made
 remove /var/lib/muster/elect, this server's vote and instance
 DANGER: its pods are killed without warning, and its node stays in Kubernetes until somebody deletes it.
-Nothing was done: add --yes to do it.
+Dry run: nothing was changed. Add --yes to proceed.
 `
 	if diff := cmp.Diff(want, said); diff != "" {
 		t.Errorf("the list (-want +got):\n%s", diff)
@@ -175,7 +175,7 @@ Nothing was done: add --yes to do it.
 	if diff := cmp.Diff(left, filesBelow(t, root)); diff != "" { // the unit takes its permission away
 		t.Errorf("left on the disk (-want +got):\n%s", diff)
 	}
-	if said, err := run(true, false); err != nil || said != "There is nothing to reset.\n" {
+	if said, err := run(true, false); err != nil || said != "Nothing to reset.\n" {
 		t.Errorf("once more: %q, %v", said, err)
 	}
 }

@@ -20,42 +20,46 @@ import (
 	"github.com/mustermetal/muster/pkg/machine"
 )
 
-const restoreHelp = `bootstrap restore brings etcd back when its majority is gone for good. If you can power a
-control plane on instead, do that: nothing is lost then.
+const restoreHelp = `bootstrap restore restores etcd after a permanent loss of quorum. If you can power a control
+plane back on, do that instead: no data is lost that way.
 
-Run it on a control plane that is left, or, with your key, on a new server. Without --yes it
-shows what there is, what would be lost, and whose power you must take. A majority of the
-founding servers decides, workers too, and only while none of them sees etcd with a leader.
-Pods keep running. Old data is moved aside, and other control planes join anew.
+Run it on a surviving control plane, or on a new server with your age identity. Without --yes,
+it lists the available sources, the data that would be lost and the servers you must power off.
+A majority of the founding servers, including workers, must approve the restore, and they do so
+only if none of them can reach an etcd that has a leader. Pods keep running. The old etcd data
+is moved aside, and the other control planes rejoin as new etcd members.
 
 Usage: bootstrap restore [--from SOURCE] [--key FILE] [--confirm-dead NAMES] [--yes]
        bootstrap restore --cancel [--yes]
 
 Examples:
-  bootstrap restore                                  # what would happen
-  bootstrap restore --confirm-dead cp2,cp3 --yes     # from this server's data
+  bootstrap restore                                  # dry run
+  bootstrap restore --confirm-dead cp2,cp3 --yes     # restore from this server's etcd data
   bootstrap restore --from etcd-20270103T020000Z-5f1c9a2e.tar.gz.age
-  bootstrap restore --cancel --yes                   # end an order that was not decided
+  bootstrap restore --cancel --yes                   # cancel a restore that was not approved
 ` + restoreCodes
 
-const recoverHelp = `bootstrap recover is bootstrap restore for when no majority of the founding servers is left.
-Nobody votes: only your word that the missing servers have no power prevents a second cluster.
-You name each, and show the private key of one of spec.upkeep.snapshots.recipients. In a
-cluster without recipients, root on a surviving control plane is enough.
+const recoverHelp = `bootstrap recover restores etcd like bootstrap restore, for use when a majority of the founding
+servers is no longer available. There is no vote, so the only protection against a second
+cluster is your confirmation that the missing servers are powered off.
 
-Without --yes it only shows what would happen.
+You must name each missing server and provide the age identity for one of
+spec.upkeep.snapshots.recipients. If the cluster has no recipients, root access to a surviving
+control plane is sufficient.
+
+Without --yes, this is a dry run.
 
 Usage: bootstrap recover [--from SOURCE] [--key FILE] [--confirm-dead NAMES] [--yes]
 
 Examples:
-  bootstrap recover --key key.txt                    # on a new server: a worker's copy
+  bootstrap recover --key key.txt                    # on a new server, from a worker's snapshot
   bootstrap recover --key key.txt --confirm-dead cp1,cp2,cp3 --yes
   bootstrap recover --key key.txt --from ./from-s3.tar.gz.age
 ` + restoreCodes
 
 const restoreCodes = `
-Exit codes: 0 done, 1 decided but not done yet, 64 wrong command line, 69 the agent does not
-answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success, 1 the restore is approved but has not finished, 64 usage error, 69 the
+agent is not responding, 77 refused or not root.
 `
 
 // restoreReply is the agent's answer to an order, and what -o json prints.
@@ -94,8 +98,8 @@ type restoreOptions struct {
 }
 
 var (
-	restoreCommand = cli.Command{Name: "restore", Help: restoreHelp, Summary: "bring etcd back when its majority is gone for good", Flags: restoreFlags(false)}
-	recoverCommand = cli.Command{Name: "recover", Help: recoverHelp, Summary: "the same when too few founding servers are left to vote", Flags: restoreFlags(true)}
+	restoreCommand = cli.Command{Name: "restore", Help: restoreHelp, Summary: "restore etcd after a permanent loss of quorum", Flags: restoreFlags(false)}
+	recoverCommand = cli.Command{Name: "recover", Help: recoverHelp, Summary: "restore etcd when too few founding servers remain to vote", Flags: restoreFlags(true)}
 )
 
 func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
@@ -103,14 +107,14 @@ func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
 		var o restoreOptions
 		o.flags(set)
 		set.String("o", "text", "the output `format`: text or json")
-		set.StringVar(&o.From, "from", "", "the `source`: survivor, a snapshot's name, or a file; default: the newest")
-		set.StringVar(&o.key, "key", "", "the `file` with your private key of age")
-		set.Func("confirm-dead", "the `names` of the servers whose power you took, with commas", func(names string) error {
+		set.StringVar(&o.From, "from", "", "the `source` to restore from: survivor, a snapshot name or a file (default: the newest)")
+		set.StringVar(&o.key, "key", "", "your age identity `file`")
+		set.Func("confirm-dead", "comma-separated `names` of the servers you powered off", func(names string) error {
 			o.Dead = append(o.Dead, strings.Fields(strings.ReplaceAll(names, ",", " "))...)
 			return nil
 		})
 		if o.Forced = forced; !forced {
-			set.BoolVar(&o.Cancel, "cancel", false, "end an order that has stopped etcd and was not decided")
+			set.BoolVar(&o.Cancel, "cancel", false, "cancel a restore that has stopped etcd but was not approved")
 		}
 		return o.run
 	}
@@ -118,11 +122,11 @@ func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
 
 func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (err error) {
 	if o.Cancel && (o.From != "" || o.key != "" || o.Dead != nil) {
-		return cli.Wrong(errors.New("--cancel takes none of --from, --key and --confirm-dead"))
+		return cli.Wrong(errors.New("--cancel cannot be combined with --from, --key or --confirm-dead"))
 	}
 	if o.key != "" {
 		if o.Key, err = os.ReadFile(o.key); err != nil { // not shown: it may be the key itself
-			return cli.Wrong(fmt.Errorf("--key takes the file that age-keygen wrote: %w", errors.Unwrap(err)))
+			return cli.Wrong(fmt.Errorf("--key must be the path of an age identity file, as written by age-keygen: %w", errors.Unwrap(err)))
 		}
 	}
 	if _, err := os.Stat(o.From); err == nil && o.From != agent.FromSurvivor || strings.Contains(o.From, "/") {
@@ -134,7 +138,7 @@ func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (er
 		o.From = staged
 	}
 	// No timeout: fetching and unpacking take as long as the snapshot's size demands.
-	fmt.Fprintln(s.Err, "Asking all servers. This takes up to a minute, or longer with a large snapshot.")
+	fmt.Fprintln(s.Err, "Contacting all servers. This takes up to a minute, or longer with a large snapshot.")
 	var reply restoreReply
 	if err := service.Client(o.socket).Post(ctx, "/v1/restore", actRequest[agent.RestoreOrder]{actVersion, o.yes, o.RestoreOrder}, &reply); err != nil {
 		return coded(err)
@@ -153,7 +157,7 @@ func (r restoreReply) write(s cli.Streams) (err error) {
 			fmt.Fprintln(sentences{s.Out}, sentence)
 		}
 		if !r.Done && r.Refusal == "" {
-			fmt.Fprintln(s.Out, "Nothing was done.")
+			fmt.Fprintln(s.Out, "Dry run: nothing was changed.")
 		}
 	}
 	if r.Refusal != "" {
@@ -167,36 +171,36 @@ func followRestore(ctx context.Context, w io.Writer, socket string) error {
 	for said := ""; ; {
 		switch p, err := read[restoreProgress](ctx, socket, "restore", 5*time.Second); {
 		case err == nil && p.Done:
-			fmt.Fprintln(w, "Kubernetes answers again. Replace the other control planes, or let them join anew: docs/restore.md, \"Afterwards\".")
+			fmt.Fprintln(w, "The Kubernetes API is available again. Replace the other control planes or let them rejoin; see docs/restore.md, \"Afterwards\".")
 			return nil
 		case p.Doing != "" && p.Doing != said:
 			said = p.Doing
-			fmt.Fprintln(w, "This server:", oneLine(said))
+			fmt.Fprintln(w, "Restore progress:", oneLine(said))
 		}
 		select {
 		case <-ctx.Done():
-			return errors.New("the restore is decided and goes on without this command; bootstrap status shows how far it is")
+			return errors.New("the restore is approved and continues in the background; run bootstrap status to see its progress")
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-const etcdDataHelp = `bootstrap etcd-data restores the data of etcd, or moves it aside, as the agent has ordered.
-muster-restore.service runs it; you never need to.
+const etcdDataHelp = `bootstrap etcd-data restores the etcd data directory, or moves it aside, at the agent's request.
+It runs in muster-restore.service. You do not need to run it manually.
 
 Usage: bootstrap etcd-data [flags]
 
 Examples:
-  journalctl -u muster-restore           # how it went
+  journalctl -u muster-restore           # show the result
 
-Exit codes: 0 done, 1 failed, 77 not root.
+Exit codes: 0 success, 1 failed, 77 not root.
 `
 
 var etcdDataCommand = cli.Command{
-	Name: "etcd-data", Help: etcdDataHelp, Root: "it replaces the data of etcd",
-	Summary: "replace the data of etcd as ordered (muster-restore.service)",
+	Name: "etcd-data", Help: etcdDataHelp, Root: "it replaces the etcd data directory",
+	Summary: "replace the etcd data directory (muster-restore.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		order := set.String("order", layout.EtcdOrder, "the `file` with the agent's order")
+		order := set.String("order", layout.EtcdOrder, "the request `file` written by the agent")
 		return func(ctx context.Context, _ cli.Streams, _ []string) error {
 			return machine.ReplaceEtcdData(ctx, *order)
 		}

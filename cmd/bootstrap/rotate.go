@@ -19,39 +19,39 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const rotateHelp = `bootstrap rotate replaces the cluster secret on this server, in three steps. Do each step on
-every server before you begin the next:
+const rotateHelp = `bootstrap rotate replaces the cluster secret on this server in three steps. Complete each step on
+every server before you start the next:
 
   accept   use the old secret, and accept the new one from other servers
   use      use the new secret, and accept the old one from other servers
   forget   use and accept only the new secret
 
-So the servers always see each other. A step rewrites /etc/muster/cluster.yaml and restarts
-muster.service; Kubernetes, addresses and routes are not affected. userdata rotate creates the
-new secret, which is read from standard input.
+This order keeps all servers connected throughout. Each step rewrites /etc/muster/cluster.yaml
+and restarts muster.service; Kubernetes, addresses and routes are not affected. Generate the new
+secret with userdata rotate, and pass it on standard input.
 
-use refuses while a visible server does not accept the new secret, and forget while one uses
-the old one. A server that is off does its steps when it is back; after forget, the others
-ignore it until then.
+The use step is refused until all reachable servers accept the new secret, and the forget step
+until they all use it. If a server is powered off, run its steps when it is back. After the
+forget step, the other servers ignore it until you do.
 
-bootstrap rotate encryption replaces the key with which the API servers encrypt Secrets in
-etcd. Run it once, on any control plane; it needs no input. Every API server gets the new key,
-all of them use it, every Secret is encrypted with it, and the former key is deleted. At no
-time does one write what another cannot read. This takes some minutes. It stops, and says why,
-while a control plane does not answer. If it was interrupted, run it again, and it continues.
-In a cluster that does not encrypt Secrets yet it gives the API servers their first key, for
-which they restart, one after the other.
+bootstrap rotate encryption replaces the key that the API servers use to encrypt Secrets in
+etcd. Run it once, on any control plane; it takes no input. It distributes the new key to all
+API servers, switches them to it, re-encrypts all Secrets and deletes the old key. Every API
+server can read every Secret throughout. The rotation takes a few minutes, and pauses with a
+message while a control plane is unreachable. If it is interrupted, run it again to resume.
+If the cluster does not encrypt Secrets yet, the command installs the first key, which restarts
+the API servers one at a time.
 
-bootstrap rotate ca gives the CAs of Kubernetes another ten years, with the same keys. Run it
-once, on any control plane; bootstrap status asks for it two years before they expire. The
-servers install the new certificates one after the other, in the window of spec.upkeep. It
-says what is left to you: kubeconfigs outside the cluster, and restarting pods.
+bootstrap rotate ca renews the Kubernetes CAs for ten years, keeping their keys. Run it once, on
+any control plane; bootstrap status warns you two years before they expire. The servers install
+the new certificates one at a time, during the maintenance window in spec.upkeep. The output
+lists the remaining manual steps: updating external kubeconfigs and restarting pods.
 
-bootstrap rotate agent-ca replaces the CA by which agents know each other, and, if the door is
-closed, the key of gossip. Run it once, on any control plane, when a removed server or a snapshot
-may be in the wrong hands. It returns at once; bootstrap status shows the progress.
+bootstrap rotate agent-ca replaces the CA that agents use to authenticate each other and, if the
+join policy is closed, the gossip key. Run it once, on any control plane, if a removed server or
+a snapshot may be compromised. It returns immediately; bootstrap status shows the progress.
 
-Without --yes it only shows what would happen.
+Without --yes, this is a dry run.
 
 Usage: bootstrap rotate accept|use|forget [--secret FILE] [--yes]
        bootstrap rotate encryption [--yes] [-o text|json]
@@ -64,8 +64,8 @@ Examples:
   ssh root@cp1 bootstrap rotate encryption --yes
   ssh root@cp1 bootstrap rotate ca --yes
 
-Exit codes: 0 done, or nothing to do, 64 wrong command line, 65 the input is not a secret, 69
-the agent or a control plane does not answer, 77 refused, with the reason, or not root.
+Exit codes: 0 success or nothing to do, 64 usage error, 65 invalid secret, 69 the agent or a
+control plane is unreachable, 77 refused or not root.
 `
 
 // Steps of a rotation.
@@ -86,12 +86,12 @@ type rotateOptions struct {
 
 var rotateCommand = cli.Command{
 	Name: "rotate", Help: rotateHelp, Words: 1,
-	Summary: "replace the cluster secret, the key of Secrets, or a CA",
+	Summary: "rotate the cluster secret, the Secrets encryption key or a CA",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var o rotateOptions
 		o.flags(set)
 		set.StringVar(&o.secret, "secret", "-", "the `file` with the new secret, or - for standard input")
-		set.StringVar(&o.config, "config", layout.ClusterFile, "the cluster `file` of this server")
+		set.StringVar(&o.config, "config", layout.ClusterFile, "this server's cluster `file`")
 		set.String("o", "text", "the output `format` of rotate encryption: text or json")
 		return o.run
 	},
@@ -103,13 +103,13 @@ func (o *rotateOptions) run(ctx context.Context, s cli.Streams, words []string) 
 		return keyRotation{o.request, s, sleepFor}.run(ctx)
 	}
 	if s.JSON {
-		return cli.Wrong(errors.New("-o json is for rotate encryption only"))
+		return cli.Wrong(errors.New("-o json is only supported by rotate encryption"))
 	}
 	if step == rotateCA || step == rotateAgentCA {
 		return runAct(ctx, s.Out, o.socket, step, o.yes, struct{}{})
 	}
 	if step != rotateAccept && step != rotateUse && step != rotateForget {
-		return cli.Wrong(fmt.Errorf("expected the step accept, use or forget, or encryption, ca or agent-ca, got %q", step))
+		return cli.Wrong(fmt.Errorf("invalid argument %q: must be accept, use, forget, encryption, ca or agent-ca", step))
 	}
 	c, err := readCluster(o.config)
 	if err != nil {
@@ -144,11 +144,11 @@ func readNewSecret(stdin io.Reader, path string) (cluster.Secret, error) {
 		data, err = os.ReadFile(path)
 	}
 	if err != nil {
-		return "", cli.Exit(cli.Data, fmt.Errorf("reading the new secret: %w", err))
+		return "", cli.Exit(cli.Data, fmt.Errorf("cannot read the new secret: %w", err))
 	}
 	secret, err := cluster.ParseSecret(data)
 	if err != nil {
-		return "", cli.Exit(cli.Data, fmt.Errorf("the new secret: %w", err))
+		return "", cli.Exit(cli.Data, fmt.Errorf("invalid new secret: %w", err))
 	}
 	return secret, nil
 }
@@ -170,7 +170,7 @@ func (r rotation) run(ctx context.Context, c cluster.Cluster) error {
 		return cli.Exit(cli.Permission, err)
 	}
 	if next.Secret == c.Secret && next.AcceptSecret == c.AcceptSecret {
-		fmt.Fprintf(r.out, "Nothing to do: this server has already done the step %s.\n", r.step)
+		fmt.Fprintf(r.out, "Nothing to do: this server has already completed the %s step.\n", r.step)
 		return nil
 	}
 	if r.step != rotateAccept {
@@ -179,12 +179,12 @@ func (r rotation) run(ctx context.Context, c cluster.Cluster) error {
 		}
 	}
 	fmt.Fprintln(r.out, map[string]string{
-		rotateAccept: "This server uses the old secret, and accepts the new one from others.",
-		rotateUse:    "This server uses the new secret, and accepts the old one from others.",
-		rotateForget: "This server uses and accepts only the new secret.",
+		rotateAccept: "After this step, this server uses the old secret and also accepts the new one.",
+		rotateUse:    "After this step, this server uses the new secret and also accepts the old one.",
+		rotateForget: "After this step, this server uses and accepts only the new secret.",
 	}[r.step])
 	if !r.yes {
-		fmt.Fprintln(r.out, "Nothing was done: add --yes to do it.")
+		fmt.Fprintln(r.out, dryRun)
 		return nil
 	}
 	return r.write(ctx, next)
@@ -197,7 +197,7 @@ func rotated(c cluster.Cluster, step string, secret cluster.Secret) (cluster.Clu
 	switch {
 	case step == rotateAccept && (uses || accepts), step == rotateUse && uses, step == rotateForget && uses && c.AcceptSecret == "":
 	case step == rotateAccept && c.AcceptSecret != "":
-		return c, errors.New("another rotation, with a different secret, is unfinished here: finish it first, on every server, with its secret (use, then forget)")
+		return c, errors.New("a rotation to a different secret is in progress on this server: first finish it on every server with that secret (use, then forget)")
 	case step == rotateAccept:
 		c.AcceptSecret = secret
 	case step == rotateUse && !accepts:
@@ -237,7 +237,7 @@ func (r rotation) ready(ctx context.Context, c cluster.Cluster) error {
 			continue
 		}
 		if s.Time.IsZero() {
-			fmt.Fprintf(r.out, "%s does not answer: run the missing steps there when it is back.\n", s.Name)
+			fmt.Fprintf(r.out, "%s is unreachable: run the missed steps on it when it is back.\n", s.Name)
 			continue
 		}
 		if err := machine.ShakeHands(ctx, c.Spec, believed, self, s.Member); err != nil {

@@ -42,7 +42,7 @@ func TestRotated(t *testing.T) {
 		{rotateAccept, accepting, accepting, ""},
 		{rotateAccept, using, using, ""},
 		{rotateAccept, after, after, ""},
-		{rotateAccept, third, third, "another rotation, with a different secret, is unfinished here"},
+		{rotateAccept, third, third, "a rotation to a different secret is in progress"},
 		{rotateUse, before, before, "first run bootstrap rotate accept"},
 		{rotateUse, accepting, using, ""},
 		{rotateUse, using, using, ""},
@@ -133,7 +133,7 @@ func TestRotationAsksTheOthers(t *testing.T) {
 			if err != nil || wrote == nil || wrote.Secret != want.Secret || wrote.AcceptSecret != want.AcceptSecret {
 				t.Errorf("%v, wrote %v", err, wrote)
 			}
-			if off := strings.Contains(out.String(), "w2 does not answer"); off != (row.step != rotateAccept) {
+			if off := strings.Contains(out.String(), "w2 is unreachable"); off != (row.step != rotateAccept) {
 				t.Errorf("of the server that is off: %s", &out)
 			}
 			for _, secret := range []cluster.Secret{oldSecret, newSecret} {
@@ -143,7 +143,7 @@ func TestRotationAsksTheOthers(t *testing.T) {
 			}
 			// Again, and without --yes: nothing is written.
 			r.yes, wrote = false, nil
-			if err := errors.Join(r.run(t.Context(), row.own), r.run(t.Context(), want)); err != nil || wrote != nil || !strings.Contains(out.String(), "Nothing was done") || !strings.Contains(out.String(), "Nothing to do") {
+			if err := errors.Join(r.run(t.Context(), row.own), r.run(t.Context(), want)); err != nil || wrote != nil || !strings.Contains(out.String(), "Dry run: nothing was changed") || !strings.Contains(out.String(), "Nothing to do") {
 				t.Errorf("%v, %v, %s", err, wrote, &out)
 			}
 		})
@@ -172,13 +172,13 @@ func TestRotateCommandLine(t *testing.T) {
 		code int
 		want string
 	}{
-		{nil, cli.Usage, "expected the step accept, use or forget, or encryption"},
-		{[]string{"accept", "-o", "json"}, cli.Usage, "-o json is for rotate encryption only"},
+		{nil, cli.Usage, "must be accept, use, forget, encryption"},
+		{[]string{"accept", "-o", "json"}, cli.Usage, "-o json is only supported by rotate encryption"},
 		{[]string{"begin"}, cli.Usage, `got "begin"`},
 		{[]string{"accept", "use"}, cli.Usage, "unexpected argument"},
-		{[]string{"accept", "--config", "missing"}, cli.Config, "reading the cluster file"},
+		{[]string{"accept", "--config", "missing"}, cli.Config, "cannot read the cluster file"},
 		{[]string{"accept", "--config", config, "--secret", bad}, cli.Data, "the secret is not base64"},
-		{[]string{"accept", "--config", config, "--secret", filepath.Join(dir, "none")}, cli.Data, "reading the new secret"},
+		{[]string{"accept", "--config", config, "--secret", filepath.Join(dir, "none")}, cli.Data, "cannot read the new secret"},
 	} {
 		var out, talk bytes.Buffer
 		if code := program().Run(t.Context(), append([]string{"rotate"}, row.args...), cli.Streams{Out: &out, Err: &talk}); code != row.code || !strings.Contains(talk.String(), row.want) || strings.Contains(talk.String(), "hunter2") {

@@ -38,7 +38,7 @@ func TestServicesLine(t *testing.T) {
 		"one knows old things":     {[]member.Status{server(stale), server(some)}, "services: 5 of 8 addresses in use, announced from 2 servers"},
 		"all know old things only": {[]member.Status{server(stale)}, "services: 4 of 8 addresses in use, announced from 1 server"},
 		"some wait": {[]member.Status{assigns(server(some), member.AssigningStatus{Waiting: 2}), assigns(server(some), member.AssigningStatus{Waiting: 9, Problem: "old"})},
-			"services: 5 of 8 addresses in use, announced from 2 servers; without the address that they should have: 2 (kubectl describe service says why)"},
+			"services: 5 of 8 addresses in use, announced from 2 servers; 2 Services waiting for an address (see kubectl describe service)"},
 		"IPv6": {[]member.Status{server(&member.ServicesStatus{InUse: 5})}, "services: 5 addresses in use, announced from 0 servers"},
 	} {
 		if got := servicesLine(tt.servers); got != tt.want {
@@ -51,7 +51,7 @@ func TestServicesLine(t *testing.T) {
 	s.Network.OldSpeaker = true
 	s = assigns(s, member.AssigningStatus{Problem: "the API server answered 500", Since: s.Time.Add(-2 * time.Minute)})
 	writeRemarks(&out, s)
-	for _, want := range []string{"w1: no answer from the Kubernetes API for 3m0s", "refused", "w1: the BGP speaker is older than the agent", "w1: has assigned no addresses to Services for 2m0s: the API server answered 500"} {
+	for _, want := range []string{"w1: the Kubernetes API has been unreachable for 3m0s", "refused", "w1: the BGP speaker is older than the agent", "w1: Service address assignment has been failing for 2m0s: the API server answered 500"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the remarks lack %q:\n%s", want, out.String())
 		}
@@ -60,12 +60,12 @@ func TestServicesLine(t *testing.T) {
 
 // A worker has no API server and no Elastic IP, and nothing is said of them.
 func TestNetStatusOnWorker(t *testing.T) {
-	for worker, want := range map[bool]string{true: "", false: "API server: refused\nannounced: nothing\n"} {
+	for worker, want := range map[bool]string{true: "", false: "API server: refused\nannounced: none\n"} {
 		report := machine.NetworkReport{ServicesOnly: worker}
 		mustDo(t, json.Unmarshal([]byte(`{"desired":{},"present":{},"apiServer":{"text":"refused"},"speaker":{}}`), &report))
 		var out strings.Builder
 		mustDo(t, writeNetwork(&out, report, time.Now()))
-		if _, got, _ := strings.Cut(out.String(), "FOR\n"); got != want {
+		if _, got, _ := strings.Cut(out.String(), "SINCE\n"); got != want {
 			t.Errorf("on a worker %t: %q, expected %q", worker, got, want)
 		}
 	}
@@ -88,7 +88,7 @@ func TestNetStatusOfServices(t *testing.T) {
 SERVICE        ADDRESS       POLICY   ANNOUNCED
 default/nginx  147.75.40.9   Cluster  3h12m0s
 web/ingress    147.75.40.10  Local    no: no ready pod on this server (health port 31999 answers 503)
-?              147.75.40.11  Cluster  no: the speaker does not say why
+?              147.75.40.11  Cluster  no: no reason reported
 `
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

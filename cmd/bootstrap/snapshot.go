@@ -20,25 +20,25 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const snapshotHelp = `bootstrap snapshot saves etcd now, on a control plane, and prints the file. Other servers get
-copies. The control planes also do this by themselves, every six hours unless
-spec.upkeep.snapshots says otherwise.
+const snapshotHelp = `bootstrap snapshot saves an etcd snapshot, copies it to other servers and prints its path. Run it
+on a control plane. The control planes also save snapshots automatically, every six hours by
+default (see spec.upkeep.snapshots).
 
-A snapshot holds etcd's database, the CAs, the keys of Secrets and the cluster file, encrypted.
-A control plane opens it with --unpack. Elsewhere you need the key of one of
-spec.upkeep.snapshots.recipients.
+A snapshot is an encrypted archive of the etcd database, the CAs, the Secrets encryption keys and
+the cluster file. On a control plane, decrypt it with --unpack. Anywhere else, you need the age
+identity for one of spec.upkeep.snapshots.recipients.
 
 Usage: bootstrap snapshot [--list] [-o text|json]
        bootstrap snapshot --unpack FILE --to DIRECTORY
 
 Examples:
-  bootstrap snapshot                     # before a risky change
-  bootstrap snapshot --list              # which there are, and where; from any server
+  bootstrap snapshot                     # save a snapshot before a risky change
+  bootstrap snapshot --list              # list snapshots and their locations, from any server
   bootstrap snapshot --unpack /var/lib/muster/snapshots/etcd-….tar.gz.age --to /root/restore
-  age -d -i key.txt etcd-….tar.gz.age | tar xz     # the same on your own machine
+  age -d -i key.txt etcd-….tar.gz.age | tar xz     # unpack on your own machine
 
-Exit codes: 0 done, 1 failed, 64 wrong command line, 65 the file is damaged or of another
-cluster, 69 the agent does not answer, 77 not a control plane, or not root.
+Exit codes: 0 success, 1 failed, 64 usage error, 65 the file is corrupt or belongs to another
+cluster, 69 the agent is not responding, 77 not a control plane, or not root.
 `
 
 // savedSnapshot and snapshotList are the agent's answers, and what -o json prints.
@@ -75,7 +75,7 @@ type snapshotOptions struct {
 
 var snapshotCommand = cli.Command{
 	Name: "snapshot", Help: snapshotHelp,
-	Summary: "save etcd now, list its snapshots, or unpack one",
+	Summary: "save, list or unpack etcd snapshots",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var o snapshotOptions
 		set.BoolVar(&o.list, "list", false, "list the snapshots on all servers")
@@ -90,7 +90,7 @@ var snapshotCommand = cli.Command{
 func (o *snapshotOptions) run(ctx context.Context, s cli.Streams, _ []string) error {
 	switch {
 	case (o.unpack == "") != (o.to == "") || o.unpack != "" && (o.list || s.JSON):
-		return cli.Wrong(errors.New("--unpack and --to go together, and without --list and -o json"))
+		return cli.Wrong(errors.New("--unpack and --to must be used together, and cannot be combined with --list or -o json"))
 	case o.unpack != "":
 		return coded(machine.UnpackSnapshot(o.unpack, o.to))
 	case o.list:
@@ -101,7 +101,7 @@ func (o *snapshotOptions) run(ctx context.Context, s cli.Streams, _ []string) er
 		return writeSnapshots(s, list)
 	}
 	// No timeout here: the agent bounds each step by the size of the database.
-	fmt.Fprintln(s.Err, "Saving etcd, and copying the snapshot to other servers.")
+	fmt.Fprintln(s.Err, "Saving an etcd snapshot and copying it to other servers...")
 	var saved savedSnapshot
 	if err := service.Client(o.socket).Post(ctx, "/v1/snapshots", struct{}{}, &saved); err != nil {
 		return coded(err)
@@ -121,14 +121,14 @@ func writeSnapshots(s cli.Streams, list snapshotList) error {
 		return s.WriteJSON(list)
 	}
 	if len(list.Silent) > 0 {
-		fmt.Fprintln(sentences{s.Err}, "These servers did not answer, and may have more:", strings.Join(list.Silent, ", "))
+		fmt.Fprintln(sentences{s.Err}, "These servers are unreachable and may have more snapshots:", strings.Join(list.Silent, ", "))
 	}
 	if len(list.Snapshots) == 0 {
-		fmt.Fprintln(s.Err, "No snapshot was found. bootstrap snapshot, on a control plane, saves one.")
+		fmt.Fprintln(s.Err, "No snapshots found. To save one, run bootstrap snapshot on a control plane.")
 		return nil
 	}
 	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(table, "FILE IN %s\tKUBERNETES\tSIZE\tON\n", layout.Snapshots)
+	fmt.Fprintf(table, "FILE IN %s\tKUBERNETES\tSIZE\tSTORED ON\n", layout.Snapshots)
 	for _, one := range list.Snapshots {
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", cluster.Visible(one.File), cluster.Visible(one.Kubernetes), megabytes(one.Size), cluster.Visible(places(one)))
 	}

@@ -6,9 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cli"
@@ -18,19 +16,27 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const statusHelp = `bootstrap status shows the progress of every server, and what it waits for. In a formed cluster
-lines that begin with PROBLEM come first: the causes, in the order of what to do.
+const statusHelp = `bootstrap status shows the state of every server, and what each one is waiting for. You can run
+it on any server.
 
-Usage: bootstrap status [-o table|json] [--watch [--timeout TIME]]
+While the cluster is forming, the table shows the election (DECREE and VOTES). Once the cluster
+has formed, the first line is a summary, or the most urgent problem, prefixed with PROBLEM. The
+table then shows each server's Kubernetes version, Elastic IPs and earliest certificate expiry,
+and its address if that fits in 100 columns. Further problems and details follow the table.
+
+Usage: bootstrap status [-o table|json] [--wide]
+       bootstrap status --watch [--timeout TIME]
 
 Examples:
-  bootstrap status                       # a table of all servers, from any of them
+  bootstrap status                       # show the state of all servers
+  bootstrap status --wide                # show all columns
   bootstrap status -o json | jq '.servers[] | select(.phase != "ready")'
-  bootstrap status --watch               # redraws on 80x24, until Ctrl-C
-  bootstrap status --watch --timeout 10m # ends as soon as all is well
+  bootstrap status --watch               # refresh an 80x24 view until Ctrl-C
+  bootstrap status --watch --timeout 10m # wait until the cluster is healthy
 
-Exit codes: 0 done; with --watch: all servers are ready and there is no problem, else 1.
-64 wrong command line, 69 the agent does not answer (see journalctl -u muster), 77 not root.
+Exit codes: 0 success (with --watch: the cluster is healthy), 1 with --watch: a server is not
+ready or there is a problem, 64 usage error, 69 the agent is not responding (see journalctl -u
+muster), 77 not root.
 `
 
 // serverList is what status -o json prints. Version 1 (docs/formats.md).
@@ -40,31 +46,32 @@ type serverList struct {
 	Servers []member.Status   `json:"servers"`
 }
 
-var statusCommand = withWatch(view("status", "show the progress of every server, and what it waits for", statusHelp, readStatus, func(w io.Writer, list serverList) error {
-	for _, c := range list.Causes {
-		fmt.Fprintln(sentences{w}, "PROBLEM:", oneLine(c.Text))
-	}
-	return writeTable(w, list.Servers)
-}))
+var statusCommand = cli.Command{
+	Name: "status", Help: statusHelp,
+	Summary: "show the health of the cluster and the state of every server",
+	Flags: func(set *flag.FlagSet) cli.Run {
+		wide := set.Bool("wide", false, "show all columns, including SINCE, DECREE and VOTES")
+		once := view(set, readStatus, func(w io.Writer, list serverList) error { return writeStatus(w, list, *wide) })
+		return withWatch(set, wide, once)
+	},
+}
 
-// view is a command that prints what the agent tells on its socket.
-func view[T any](name, summary, help string, read func(ctx context.Context, socket string) (T, error), table func(io.Writer, T) error) cli.Command {
-	return cli.Command{Name: name, Summary: summary, Help: help, Flags: func(set *flag.FlagSet) cli.Run {
-		set.String("o", "table", "the output `format`: table or json")
-		socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
-		return func(ctx context.Context, s cli.Streams, _ []string) error {
-			list, err := read(ctx, *socket)
-			switch {
-			case err != nil && cli.CodeOf(err) == cli.Failed:
-				return cli.Exit(cli.Unavailable, err)
-			case err != nil:
-				return err
-			case s.JSON:
-				return s.WriteJSON(list)
-			}
-			return table(s.Out, list)
+// view declares -o and --socket, and prints what read gets from the agent's socket.
+func view[T any](set *flag.FlagSet, read func(ctx context.Context, socket string) (T, error), table func(io.Writer, T) error) cli.Run {
+	set.String("o", "table", "the output `format`: table or json")
+	socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
+	return func(ctx context.Context, s cli.Streams, _ []string) error {
+		list, err := read(ctx, *socket)
+		switch {
+		case err != nil && cli.CodeOf(err) == cli.Failed:
+			return cli.Exit(cli.Unavailable, err)
+		case err != nil:
+			return err
+		case s.JSON:
+			return s.WriteJSON(list)
 		}
-	}}
+		return table(s.Out, list)
+	}
 }
 
 func readStatus(ctx context.Context, socket string) (serverList, error) {
@@ -76,61 +83,66 @@ func readStatus(ctx context.Context, socket string) (serverList, error) {
 	return list, err
 }
 
-// writeTable prints one line a server, and under the table a line for each that
-// waits or has a problem: a serial console is 80 columns wide, sentences are not.
-func writeTable(w io.Writer, servers []member.Status) error {
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	// Until the first apply every server runs by its own cluster file.
-	applied := slices.ContainsFunc(servers, func(s member.Status) bool { return s.Spec.Newest > 0 })
-	title, spec := "", func(member.Status) string { return "" }
-	if applied {
-		title, spec = "\tSPEC", revisionOf
+// writeStatus prints the verdict, the table, and then the details. Sentences stay out of the
+// table because they do not fit a serial console.
+func writeStatus(w io.Writer, list serverList, wide bool) error {
+	text := sentences{w}
+	if len(list.Causes) > 0 {
+		writeCause(text, list.Causes[0])
+	} else if list.formed() {
+		fmt.Fprintln(text, list.summary())
 	}
-	fmt.Fprintln(table, "NAME\tADDRESS\tROLE\tPHASE\tSINCE\tDECREE\tVOTES\tELASTIC IP\tCERTS END"+title)
-	for _, s := range servers {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s%s\n",
-			cluster.Visible(cmp.Or(s.Name, "?")), address(s), cluster.Visible(cmp.Or(string(s.Role), "-")), cluster.Visible(s.Condition()),
-			since(s), decree(s.Decree), votes(s.Decree), elasticIPs(s), certificatesEnd(s), spec(s))
-	}
-	if err := table.Flush(); err != nil {
+	if err := writeTable(w, list, wide); err != nil {
 		return err
 	}
-	if line := servicesLine(servers); line != "" {
+	for _, c := range list.Causes[min(1, len(list.Causes)):] {
+		writeCause(text, c)
+	}
+	if line := servicesLine(list.Servers); line != "" {
 		fmt.Fprintln(w, line)
 	}
-	writeClusterUpkeep(sentences{w}, servers)
-	writeDoor(sentences{w}, servers)
-	for _, s := range servers {
-		writeRemarks(sentences{w}, s)
-		writeUpkeep(sentences{w}, s.Name, s)
+	writeClusterUpkeep(text, list.Servers)
+	writeDoor(text, list.Servers)
+	for _, s := range list.Servers {
+		if isNotice(s) {
+			fmt.Fprintln(text, "WARNING:", oneLine(s.Problem))
+			continue
+		}
+		writeRemarks(text, s)
+		writeUpkeep(text, s.Name, s)
 	}
 	return nil
 }
+
+func writeCause(w io.Writer, c diagnosis.Cause) { fmt.Fprintln(w, "PROBLEM:", oneLine(c.Text)) }
+
+// isNotice reports whether an entry is not a server, but the agent's note on servers that are missing.
+func isNotice(s member.Status) bool { return s.Member == member.Member{} && s.Time.IsZero() }
 
 // writeRemarks says of one server what it waits for and what is wrong.
 func writeRemarks(w io.Writer, s member.Status) {
 	name := cmp.Or(s.Name, "?")
 	if s.Waiting != "" {
-		fmt.Fprintf(w, "%s waits: %s\n", name, oneLine(s.Waiting))
+		fmt.Fprintf(w, "%s: waiting for %s\n", name, oneLine(s.Waiting))
 	}
 	if s.Problem != "" {
 		fmt.Fprintf(w, "%s: %s\n", name, oneLine(s.Problem))
 	}
 	if u := s.Upkeep.State; s.Cordoned && u != member.UpkeepNext && u != member.UpkeepRunning {
-		fmt.Fprintf(w, "%s is cordoned and accepts no new pods; to change that: kubectl uncordon %s\n", name, name)
+		fmt.Fprintf(w, "%s is cordoned; to allow new pods, run kubectl uncordon %s\n", name, name)
 	}
 	if c := s.Certificates; c.Detail != "" {
 		fmt.Fprintf(w, "%s: certificates: %s\n", name, oneLine(c.Detail))
 	}
 	if s.Spared != "" {
-		fmt.Fprintf(w, "%s leaves automatically: %s\n", name, oneLine(s.Spared))
+		fmt.Fprintf(w, "%s is leaving the cluster: %s\n", name, oneLine(s.Spared))
 	}
 	writeDrain(w, name, s)
 	if s.Spec.Revision < s.Spec.Newest {
-		fmt.Fprintf(w, "%s uses revision %d of the spec, the newest is %d: %s\n", name, s.Spec.Revision, s.Spec.Newest, oneLine(s.Spec.Lag))
+		fmt.Fprintf(w, "%s is on spec revision %d (latest: %d): %s\n", name, s.Spec.Revision, s.Spec.Newest, oneLine(s.Spec.Lag))
 	}
 	if p := s.Preparation; p.Step != "" {
-		fmt.Fprintf(w, "%s prepares: %s\n", name, preparing(p))
+		fmt.Fprintf(w, "%s: preparing the host: %s\n", name, preparing(p))
 	}
 	if s.Phase != member.Ready { // by then another place had everything
 		for _, fault := range s.Preparation.Artefacts.Faults {
@@ -143,22 +155,22 @@ func writeRemarks(w io.Writer, s member.Status) {
 		}
 	}
 	if a := s.Agent; a.State != "" && a.State != member.AgentReturned && a.State != member.AgentHeld { // those two are problems
-		fmt.Fprintf(w, "%s: agent: bootstrap %s is pinned: %s\n", name, a.Pinned[:min(12, len(a.Pinned))], oneLine(cmp.Or(a.Detail, agentStates[a.State], a.State)))
+		fmt.Fprintf(w, "%s: agent upgrade to %s: %s\n", name, a.Pinned[:min(12, len(a.Pinned))], oneLine(cmp.Or(a.Detail, agentStates[a.State], a.State)))
 	}
 	for _, p := range s.Network.Peers {
 		if p.State != "established" {
-			fmt.Fprintf(w, "%s: BGP session to %s is %s: %s\n", name, p.Address, sessionState(p, s.Time), oneLine(cmp.Or(p.Reason, "no reason yet")))
+			fmt.Fprintf(w, "%s: BGP session to %s is down (%s): %s\n", name, p.Address, sessionState(p, s.Time), oneLine(cmp.Or(p.Reason, "no reason reported")))
 		}
 	}
 	explained := s.Restore != "" || s.Etcd != "" // why its API server is away
 	if v := s.Network.Services; v != nil && !v.LostSince.IsZero() && !explained {
-		fmt.Fprintf(w, "%s: no answer from the Kubernetes API for %s; it announces the Services that it knew before: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
+		fmt.Fprintf(w, "%s: the Kubernetes API has been unreachable for %s; still announcing the last known Services: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
 	}
 	if a := s.Assigning; a != nil && a.Problem != "" && !explained {
-		fmt.Fprintf(w, "%s: has assigned no addresses to Services for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))
+		fmt.Fprintf(w, "%s: Service address assignment has been failing for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))
 	}
 	if s.Network.OldSpeaker {
-		fmt.Fprintf(w, "%s: the BGP speaker is older than the agent, and announces no Services; it restarts automatically, one server at a time\n", name)
+		fmt.Fprintf(w, "%s: the BGP speaker is older than the agent and is not announcing Services; speakers are restarted automatically, one server at a time\n", name)
 	}
 	if f := s.Network.Firewall; f.State == member.FirewallFailed {
 		fmt.Fprintf(w, "%s: firewall: %s\n", name, oneLine(f.Reason))
@@ -192,13 +204,9 @@ func servicesLine(all []member.Status) string {
 	if known.Addresses == 0 { // an IPv6 range
 		used = fmt.Sprintf("%d addresses", known.InUse)
 	}
-	servers := "servers"
-	if from == 1 {
-		servers = "server"
-	}
-	line := fmt.Sprintf("services: %s in use, announced from %s%d %s", used, least, from, servers)
+	line := fmt.Sprintf("services: %s in use, announced from %s%s", used, least, plural(from, "server"))
 	if waiting > 0 {
-		line += fmt.Sprintf("; without the address that they should have: %d (kubectl describe service says why)", waiting)
+		line += fmt.Sprintf("; %s waiting for an address (see kubectl describe service)", plural(waiting, "Service"))
 	}
 	return line
 }
@@ -213,24 +221,8 @@ func (w sentences) Write(p []byte) (int, error) {
 
 // agentStates are those that come without a sentence.
 var agentStates = map[string]string{
-	member.AgentNext:    "the upgrade starts in a moment",
-	member.AgentFetches: "it is being downloaded",
-}
-
-// revisionOf is the last column: the revision of the spec that a server runs by.
-func revisionOf(s member.Status) string {
-	if s.Time.IsZero() {
-		return "\t-" // it did not answer
-	}
-	return fmt.Sprintf("\t%d", s.Spec.Revision)
-}
-
-// certificatesEnd is the day on which the first certificate of Kubernetes on a server ends.
-func certificatesEnd(s member.Status) string {
-	if s.Certificates.End.IsZero() {
-		return "-"
-	}
-	return s.Certificates.End.UTC().Format(time.DateOnly)
+	member.AgentNext:    "about to start",
+	member.AgentFetches: "downloading the new binary",
 }
 
 // preparing says what host preparation does now.
@@ -250,53 +242,16 @@ func sessionState(p member.PeerStatus, now time.Time) string {
 	return p.State + " for " + now.Sub(p.Since).Truncate(time.Second).String()
 }
 
-func address(s member.Status) string {
-	if !s.Address.IsValid() {
-		return "-"
-	}
-	return s.Address.String()
-}
-
 // oneLine keeps a sentence with the server that it is about: several errors come
 // on several lines.
 func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }), "; ")
 }
 
-// since is how long a server is in its phase. Both times are of that server's
-// clock, which may differ from this one's until NTP runs.
-func since(s member.Status) string {
-	if s.Since.IsZero() || s.Time.IsZero() || s.Condition() == "faulty" { // its PROBLEM has the time
-		return "-"
+// plural is a count with its noun, such as "1 server" or "2 servers".
+func plural(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
 	}
-	return s.Time.Sub(s.Since).Truncate(time.Second).String()
-}
-
-func decree(d member.Decree) string {
-	if d.State == "" {
-		return "-"
-	}
-	out := cluster.Visible(d.State)
-	if d.LeaderName != "" {
-		out += " " + cluster.Visible(d.LeaderName)
-	}
-	if d.Epoch > 0 {
-		out += fmt.Sprintf(" e%d", d.Epoch)
-	}
-	return out
-}
-
-func votes(d member.Decree) string {
-	if d.Quorum == 0 {
-		return "-"
-	}
-	return fmt.Sprintf("%d/%d of %d", d.Votes, d.Quorum, d.Expect)
-}
-
-func elasticIPs(s member.Status) string {
-	var out []string
-	for _, p := range s.Network.ElasticIPs {
-		out = append(out, p.Addr().String())
-	}
-	return cmp.Or(strings.Join(out, ","), "-")
+	return fmt.Sprintf("%d %s", n, noun)
 }

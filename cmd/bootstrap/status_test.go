@@ -65,7 +65,7 @@ func situations() map[string][]member.Status {
 	forming := decreed("forming")
 	forming.Votes = 3
 	cp1 := serverStatus("cp1", "10.99.14.9", "", member.RollCall, 42*time.Second, forming)
-	cp1.Waiting = "no leader yet: 4 of 5 votes needed, 3 here (cp1, cp2, w1), missing: 2 that never answered; power them on, or check that they reach this server's gossip and agents ports"
+	cp1.Waiting = "a leader to be elected: 3 of 4 required votes are present (cp1, cp2, w1); power on the 2 missing servers"
 	early := member.Status{Member: member.Member{Phase: member.Metadata}, Problem: "metadata: GET http://192.0.2.1/metadata: 500 Internal Server Error"}
 
 	leader := serverStatus("cp1", "10.99.14.9", member.ControlPlane, member.Ready, time.Minute+3500*time.Millisecond, decreed("sealed"))
@@ -125,7 +125,7 @@ func situations() map[string][]member.Status {
 func TestTable(t *testing.T) {
 	for name, servers := range situations() {
 		var out bytes.Buffer
-		if err := writeTable(&out, servers); err != nil {
+		if err := writeStatus(&out, serverList{Servers: servers}, false); err != nil {
 			t.Fatal(err)
 		}
 		compare(t, filepath.Join("testdata", "status-"+name+".golden"), out.String())
@@ -204,15 +204,15 @@ func TestStatusUnavailable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, tt := range map[string]struct{ socket, want string }{
-		"not running": {nothing, "bootstrap status: the agent does not answer at " + nothing + ": dial unix " + nothing +
+		"not running": {nothing, "bootstrap status: the agent is not responding at " + nothing + ": dial unix " + nothing +
 			": connect: no such file or directory (systemctl status muster; journalctl -u muster -u muster-fetch)\n"},
 		"killed": {left, "connection refused (systemctl status muster"},
 		"another version": {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":2}`) }),
-			"speaks version 2 of status, this program 1; systemctl restart muster"},
+			"returned status version 2, but this binary expects version 1; run systemctl restart muster"},
 		"an old agent":     {agentAt(t, http.NotFound), "answers 404 Not Found, expected 200 OK"},
 		"cut off":          {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":1,`) }), "to /v1/servers: unexpected EOF"},
 		"no JSON at all":   {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }), "reading the answer of"},
-		"hangs up at once": {agentAt(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), "the agent does not answer"},
+		"hangs up at once": {agentAt(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), "the agent is not responding"},
 	} {
 		code, stdout, stderr := bootstrapRun(t, "status", "--socket", tt.socket)
 		if code != cli.Unavailable || stdout != "" || !strings.Contains(stderr, tt.want) || strings.Count(stderr, "\n") != 1 {
@@ -255,10 +255,10 @@ func TestServeLocal(t *testing.T) {
 
 func TestTableAfterRestore(t *testing.T) {
 	var out strings.Builder
-	err := writeTable(&out, []member.Status{
+	err := writeStatus(&out, serverList{Servers: []member.Status{
 		{Member: member.Member{Name: "cp2", Phase: member.Ready}, SilentSince: time.Unix(1, 0)},
 		{Member: member.Member{Name: "cp3"}, Etcd: "it is a learner", Assigning: &member.AssigningStatus{Problem: "refused"}},
-	})
+	}}, false)
 	for word, want := range map[string]bool{"silent": true, "ready": false, "learner": true, "refused": false} {
 		if err != nil || strings.Contains(out.String(), word) != want {
 			t.Errorf("expected %q to be shown: %t; %v\n%s", word, want, err, &out)

@@ -17,7 +17,7 @@ func TestStatusOfABlockedDrain(t *testing.T) {
 		Task: member.TaskUpgrade, Since: now.Add(-40 * time.Minute), RetryAt: now.Add(50 * time.Minute), Reason: "shop/db-0: The disruption budget db needs 2"}}
 	var out strings.Builder
 	const want = "WARNING: w1: the drain for its upgrade has been blocked for 40 min (next attempt in 50 min): shop/db-0: The disruption budget db needs 2\n"
-	if err := writeTable(&out, []member.Status{w1}); err != nil || !strings.Contains(out.String(), want) {
+	if err := writeStatus(&out, serverList{Servers: []member.Status{w1}}, false); err != nil || !strings.Contains(out.String(), want) {
 		t.Errorf("%v\n%s", err, &out)
 	}
 

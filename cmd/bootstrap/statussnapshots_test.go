@@ -14,7 +14,7 @@ func TestStatusOfSnapshots(t *testing.T) {
 		Newest: member.Snapshot{Time: now.AddDate(0, 0, -3), SHA256: "old"}, Saving: true, UploadFailingSince: now.Add(-5 * time.Hour)}}
 	w1 := member.Status{Member: member.Member{Name: "w1"}, Time: now, Snapshots: member.SnapshotStatus{Newest: member.Snapshot{Time: now.AddDate(1, 0, 0), SHA256: "future"}}}
 	var out strings.Builder
-	if err := writeTable(&out, []member.Status{cp1, w1}); err != nil {
+	if err := writeStatus(&out, serverList{Servers: []member.Status{cp1, w1}}, false); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"snapshot: 3 days old", "cp1: saving an etcd snapshot\n", "cp1: snapshot uploads to S3 have been failing for 5 h\n"} {

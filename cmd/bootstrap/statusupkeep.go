@@ -36,7 +36,7 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 		}
 		fmt.Fprintf(w, "snapshot: %s old, revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
 		if one.Recipients == 0 {
-			fmt.Fprintln(w, "WARNING: only the control planes can open this snapshot, so it is lost with them: set spec.upkeep.snapshots.recipients")
+			fmt.Fprintln(w, "WARNING: only the control planes can decrypt this snapshot, so it is unusable if they are all lost: set spec.upkeep.snapshots.recipients")
 		}
 	}
 	for _, s := range servers {

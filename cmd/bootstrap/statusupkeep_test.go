@@ -19,11 +19,11 @@ func TestStatusOfUpkeep(t *testing.T) {
 	cp1 := member.Status{Member: member.Member{Name: "cp1"}, Time: now, Etcd: "it is a learner", Snapshots: member.SnapshotStatus{Newest: one, Problem: "no\nroom"}}
 	cp1.Certificates.CAEnd = now.AddDate(1, 11, 0)
 	var out strings.Builder
-	if err := writeTable(&out, []member.Status{cp1, w1}); err != nil {
+	if err := writeStatus(&out, serverList{Servers: []member.Status{cp1, w1}}, false); err != nil {
 		t.Fatal(err)
 	}
 	const want = `snapshot: 3 h old, revision 184233, 41.0 MB, on cp1, w1, S3; last test restore 6 days ago
-WARNING: only the control planes can open this snapshot, so it is lost with them: set spec.upkeep.snapshots.recipients
+WARNING: only the control planes can decrypt this snapshot, so it is unusable if they are all lost: set spec.upkeep.snapshots.recipients
 WARNING: the cluster's CAs expire on 2037-02-01: run bootstrap rotate ca on a control plane
 cp1: it is a learner
 cp1: snapshots: no; room

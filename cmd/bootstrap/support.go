@@ -16,29 +16,29 @@ import (
 	"github.com/mustermetal/muster/pkg/support"
 )
 
-const supportHelp = `bootstrap support writes one archive for a colleague: status, checks, the report, journals,
-states and plans. It has no keys, and the secrets that muster knows, or that look like any, are
-replaced by REDACTED. Names and addresses stay. It works without the agent, too.
+const supportHelp = `bootstrap support writes a support bundle with the status, check results, HTML report, journals,
+state files and plans. Keys are excluded. Known secrets, and values that look like secrets, are
+replaced with REDACTED. Names and addresses are kept. The command does not require the agent.
 
 Usage: bootstrap support [FILE] [--all]
 
 Examples:
-  bootstrap support                      # this server; prints the name of the file
-  bootstrap support --all rack.tar.gz    # on a control plane: all servers that answer
+  bootstrap support                      # collect from this server and print the file name
+  bootstrap support --all rack.tar.gz    # on a control plane: collect from all reachable servers
 
-Exit codes: 0 done, 1 the file exists or cannot be written, 64 wrong command line, 69 --all and the
-agent does not answer, 77 not root, or --all on a worker, 78 wrong cluster file.
+Exit codes: 0 success, 1 the file exists or cannot be written, 64 usage error, 69 the agent is not
+responding (with --all), 77 not root, or --all on a worker, 78 invalid cluster file.
 `
 
 var supportCommand = cli.Command{
-	Name: "support", Help: supportHelp, Words: 1, Root: "it reads journals and states",
-	Summary: "pack journals, states and plans, without secrets",
+	Name: "support", Help: supportHelp, Words: 1, Root: "it reads journals and state files",
+	Summary: "write a support bundle with logs and state, without secrets",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		all := set.Bool("all", false, "add all other servers")
+		all := set.Bool("all", false, "also collect from all other servers")
 		return func(ctx context.Context, s cli.Streams, words []string) error {
 			now := time.Now()
 			name := append(words, "muster-support-"+now.UTC().Format("20060102T150405Z")+".tar.gz")[0]
-			fmt.Fprintln(s.Err, "collecting; this takes some seconds")
+			fmt.Fprintln(s.Err, "Collecting diagnostics. This takes a few seconds.")
 			files, err := collect(ctx, s, *all)
 			if err != nil {
 				return err
@@ -49,10 +49,10 @@ var supportCommand = cli.Command{
 			}
 			f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 			if err != nil {
-				return fmt.Errorf("%w; name another file", err)
+				return fmt.Errorf("%w; specify a different file", err)
 			}
 			if _, err = f.Write(data); errors.Join(err, f.Close()) != nil {
-				return errors.Join(fmt.Errorf("%s cannot be written: name a file on another disk, such as in /run", name), err, os.Remove(name))
+				return errors.Join(fmt.Errorf("cannot write %s: specify a file on another disk, for example in /run", name), err, os.Remove(name))
 			}
 			_, err = fmt.Fprintln(s.Out, name)
 			return err
@@ -95,7 +95,7 @@ func collect(ctx context.Context, s cli.Streams, others bool) (support.Files, er
 			}
 		}
 		if a.Error != "" {
-			fmt.Fprintf(s.Err, "%s is missing: %s\n", a.Name, oneLine(a.Error))
+			fmt.Fprintf(s.Err, "cannot collect from %s: %s\n", a.Name, oneLine(a.Error))
 			all["muster-support/"+a.Name+"/missing.txt"] = []byte(a.Error + "\n")
 		}
 	}

@@ -18,20 +18,21 @@ import (
 	"github.com/mustermetal/muster/pkg/timeline"
 )
 
-const timelineHelp = `bootstrap timeline shows what each server did when, by this server's clock, and the critical
-path: what the end had to wait for. It shows one episode, a time in which some server was not
-simply ready: the last, or the last of a KIND, or the one with that NUMBER in the list.
+const timelineHelp = `bootstrap timeline shows what each server did during one episode, and the critical path: the
+steps that determined its duration. An episode is a period in which at least one server was busy
+or not ready. The default is the latest episode. Pass a KIND for the latest one of that kind, or
+a NUMBER from --list. All times use this server's clock.
 
 Usage: bootstrap timeline [KIND|NUMBER] [--svg] [--list] [-o text|json]
 
 Examples:
-  bootstrap timeline                     # what happened last
-  bootstrap timeline --list              # all episodes, with number and kind
+  bootstrap timeline                     # show the latest episode
+  bootstrap timeline --list              # list all episodes with their numbers and kinds
   bootstrap timeline formation --svg > formation.svg
   bootstrap timeline upgrade -o json
 
-Exit codes: 0 done, 1 there is no such episode, 64 wrong command line, 69 the agent does not
-answer, 77 not root.
+Exit codes: 0 success, 1 episode not found, 64 usage error, 69 the agent is not responding,
+77 not root.
 `
 
 // episodeList is what timeline -o json prints.
@@ -47,14 +48,14 @@ func readEpisodes(ctx context.Context, socket string) ([]timeline.Episode, error
 
 var timelineCommand = cli.Command{
 	Name: "timeline", Help: timelineHelp, Words: 1,
-	Summary: "show what each server did when",
+	Summary: "show a timeline of each server's activity",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		set.String("o", "text", "the output `format`: text or json")
-		svg, list := set.Bool("svg", false, "print a picture"), set.Bool("list", false, "list all episodes")
+		svg, list := set.Bool("svg", false, "print an SVG chart"), set.Bool("list", false, "list all episodes")
 		socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
 		return func(ctx context.Context, s cli.Streams, words []string) error {
 			if *svg && (*list || s.JSON) {
-				return cli.Wrong(errors.New("--svg goes with neither --list nor -o json"))
+				return cli.Wrong(errors.New("--svg cannot be combined with --list or -o json"))
 			}
 			all, err := readEpisodes(ctx, *socket)
 			if err == nil && !*list {
@@ -87,24 +88,24 @@ func pick(all []timeline.Episode, which string) ([]timeline.Episode, error) {
 			return all[i : i+1], nil
 		}
 	}
-	return nil, fmt.Errorf("the servers that answer remember no episode %q; bootstrap timeline --list shows those that they do", which)
+	return nil, fmt.Errorf("episode %q not found on any reachable server; see bootstrap timeline --list", which)
 }
 
-const reportHelp = `bootstrap report prints one HTML page: what is wrong, the rack with its routers, sessions and
-addresses, versions, dates, and the last three episodes of the timeline. The page needs nothing
-from outside and has no secrets, but names and addresses.
+const reportHelp = `bootstrap report prints a self-contained HTML page with the current problems, a diagram of the
+rack (routers, BGP sessions and addresses), versions, dates, and the last three timeline
+episodes. The page contains server names and addresses, but no secrets.
 
 Usage: bootstrap report > FILE
 
 Examples:
   ssh root@cp1 bootstrap report > report.html
 
-Exit codes: 0 done, 64 wrong command line, 69 the agent does not answer, 77 not root.
+Exit codes: 0 success, 64 usage error, 69 the agent is not responding, 77 not root.
 `
 
 var reportCommand = cli.Command{
 	Name: "report", Help: reportHelp,
-	Summary: "print the state of the cluster as one HTML page",
+	Summary: "print the cluster's state as an HTML page",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {

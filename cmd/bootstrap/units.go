@@ -20,27 +20,26 @@ import (
 	"github.com/mustermetal/muster/pkg/metrics"
 )
 
-const agentHelp = `bootstrap agent brings this server into its cluster and keeps it there. It runs in
-muster.service.
+const agentHelp = `bootstrap agent joins this server to its cluster and maintains it. It runs in muster.service.
 
 Usage: bootstrap agent [--config FILE] [--debug]
 
 Examples:
-  systemctl restart muster               # always safe: it resumes where it was
-  journalctl -u muster -f                # what it does; bootstrap status shows the progress
-  systemctl edit muster                  # debug messages from the next restart on:
+  systemctl restart muster               # always safe: the agent resumes where it stopped
+  journalctl -u muster -f                # follow the log; bootstrap status shows the progress
+  systemctl edit muster                  # enable debug logging from the next restart:
                                          #   [Service]
                                          #   ExecStart=
                                          #   ExecStart=/usr/local/bin/bootstrap agent --debug
 
-Exit codes: 0 stopped, 1 failed (start it again), 77 not root, 78 the cluster file is wrong.
+Exit codes: 0 stopped, 1 failed (restart it), 77 not root, 78 invalid cluster file.
 `
 
 var agentCommand = cli.Command{
-	Name: "agent", Help: agentHelp, Root: "the agent sets addresses, routes and units",
-	Summary: "bring this server into its cluster and keep it there (muster.service)",
+	Name: "agent", Help: agentHelp, Root: "the agent manages addresses, routes and systemd units",
+	Summary: "join this server to its cluster and maintain it (muster.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		config := set.String("config", layout.ClusterFile, "the cluster `file` of this server")
+		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
 		debug := set.Bool("debug", false, "log every attempt, even those that are expected to fail")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			c, err := readCluster(*config)
@@ -63,17 +62,17 @@ var agentCommand = cli.Command{
 	},
 }
 
-const directoryHelp = `bootstrap directory runs this control plane's copy of the directory: members, roles and
-turns. muster-directory.service starts it; the agent writes its plan.
+const directoryHelp = `bootstrap directory runs this control plane's replica of the directory, which stores members,
+roles and turns. It runs in muster-directory.service, from a plan that the agent writes.
 
 Usage: bootstrap directory [flags]
 
 Examples:
-  systemctl status muster-directory      # what it waits for
+  systemctl status muster-directory      # show what the directory is waiting for
   journalctl -u muster-directory
 
-Exit codes: 0 stopped, 1 failed (start it again), 69 the agent has not written a plan or
-keys yet, 78 it must not run as planned, with the reason.
+Exit codes: 0 stopped, 1 failed (restart it), 69 the agent has not written a plan or keys yet,
+78 the plan is invalid or not permitted.
 `
 
 // directoryCommand runs the directory until it is told to stop. The plan says
@@ -81,15 +80,15 @@ keys yet, 78 it must not run as planned, with the reason.
 // election state, or from the Lease, which are read here again.
 var directoryCommand = cli.Command{
 	Name: "directory", Help: directoryHelp,
-	Summary: "run this control plane's copy of the directory (muster-directory.service)",
+	Summary: "run this control plane's directory replica (muster-directory.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		files := machine.DirectoryFiles{Root: "/"}
-		config := set.String("config", layout.ClusterFile, "the cluster `file` of this server")
-		set.StringVar(&files.Plan, "plan", layout.DirectoryPlan, "the `file` with the plan, written by the agent: whom to join")
+		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
+		set.StringVar(&files.Plan, "plan", layout.DirectoryPlan, "the plan `file` written by the agent, with the replicas to join")
 		set.StringVar(&files.Keys, "keys", layout.PKI, "the `directory` with the agent's certificate and key")
 		set.StringVar(&files.Elect, "elect", layout.Elect, "the `directory` with the election state")
 		set.StringVar(&files.Data, "data", layout.Directory, "the `directory` with the databases")
-		socket := set.String("socket", layout.DirectorySock, "the `path` of the socket for the agent")
+		socket := set.String("socket", layout.DirectorySock, "the `path` of the socket that the agent connects to")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			files.Cluster = func() (cluster.Cluster, error) { return readCluster(*config) }
 			frugal()
@@ -99,24 +98,23 @@ var directoryCommand = cli.Command{
 }
 
 const driveHelp = `bootstrap drive copies this server's metadata from a disk labelled config-2 or CIDATA to
-/run/muster/drive, where the agent and bootstrap metadata read it. It neither mounts the disk
-nor writes to it, and does not copy the user-data. The agent runs it in muster-drive.service
-if cloud-init has not read such a disk.
+/run/muster/drive, where the agent and bootstrap metadata read it. It does not mount or write to
+the disk, and does not copy the user-data. The agent runs it in muster-drive.service if
+cloud-init has not read such a disk.
 
 Usage: bootstrap drive [--to DIRECTORY]
 
 Examples:
-  systemctl start muster-drive           # as the agent does
-  systemctl status muster-drive          # why it could not be read
-  bootstrap drive --to /tmp/drive        # only look
+  systemctl start muster-drive           # run it the way the agent does
+  systemctl status muster-drive          # show why the disk could not be read
+  bootstrap drive --to /tmp/drive        # copy the metadata elsewhere for inspection
 
-Exit codes: 0 done, 1 there is no such disk, or it cannot be read, 64 wrong command line, 77
-not root.
+Exit codes: 0 success, 1 the disk was not found or cannot be read, 64 usage error, 77 not root.
 `
 
 var driveCommand = cli.Command{
-	Name: "drive", Help: driveHelp, Root: changesNetwork,
-	Summary: "copy this server's metadata from a config drive or NoCloud disk (muster-drive.service)",
+	Name: "drive", Help: driveHelp, Root: "it reads block devices",
+	Summary: "copy metadata from a config drive or NoCloud disk (muster-drive.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		from := set.String("by-label", "/dev/disk/by-label", "the `directory` with links to disks by label")
 		to := set.String("to", layout.Drive, "copy to this `directory`")
@@ -130,22 +128,22 @@ var driveCommand = cli.Command{
 	},
 }
 
-const endPodsHelp = `bootstrap end-pods ends the pods of a server that shuts down: first ordinary ones, then
-those of the system, etcd last. Each gets SIGTERM, and SIGKILL after its
-terminationGracePeriodSeconds. muster-pods.service runs it once the speaker has withdrawn.
-On a server that is not shutting down it does nothing.
+const endPodsHelp = `bootstrap end-pods terminates this server's pods during shutdown: regular pods first, then system
+pods, and etcd last. Each pod receives SIGTERM, followed by SIGKILL after its
+terminationGracePeriodSeconds. muster-pods.service runs it after the speaker has withdrawn its
+routes. If the server is not shutting down, the command does nothing.
 
 Usage: bootstrap end-pods
 
 Examples:
-  journalctl -b -1 -u muster-pods        # which pods took how long at the last shutdown
+  journalctl -b -1 -u muster-pods        # show how long each pod took at the last shutdown
 
-Exit codes: 0 done, 1 failed, 64 wrong command line, 77 not root.
+Exit codes: 0 success, 1 failed, 64 usage error, 77 not root.
 `
 
 var endPodsCommand = cli.Command{
-	Name: "end-pods", Help: endPodsHelp, Root: "only root can end pods",
-	Summary: "end the pods in order at a shutdown (muster-pods.service)",
+	Name: "end-pods", Help: endPodsHelp, Root: "it terminates pods",
+	Summary: "terminate pods in order during shutdown (muster-pods.service)",
 	Flags: func(*flag.FlagSet) cli.Run {
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			return machine.EndPods(ctx, newLog(s.Err, false))
@@ -153,21 +151,22 @@ var endPodsCommand = cli.Command{
 	},
 }
 
-const fenceHelp = `bootstrap fence is the last check before a unit starts. The units run it; you may too.
+const fenceHelp = `bootstrap fence checks whether a unit is allowed to start on this server. The units run it before
+they start. It is also safe to run manually.
 
 Usage: bootstrap fence check-init|check-kubelet|check-announce
 
 Examples:
-  bootstrap fence check-init      # may kubeadm init run on this server? if not, why
+  bootstrap fence check-init      # check whether kubeadm init may run on this server
 
-Exit codes: 0 it may start, 78 it must not, with the reason.
+Exit codes: 0 the unit may start, 78 the unit must not start (the reason is printed).
 `
 
 var fenceCommand = cli.Command{
 	Name: "fence", Help: fenceHelp, Words: 1, Choices: []string{"check-init", "check-kubelet", "check-announce"},
-	Summary: "check whether kubeadm init, kubelet or the speaker may start here",
+	Summary: "check whether kubeadm init, the kubelet or the speaker may start",
 	Flags: func(set *flag.FlagSet) cli.Run {
-		config := set.String("config", layout.ClusterFile, "the cluster `file` of this server")
+		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
 		return func(ctx context.Context, _ cli.Streams, words []string) error {
 			check := strings.Join(words, "")
 			checks := map[string]func(bootstrap.Traces) error{
@@ -202,23 +201,23 @@ var fenceCommand = cli.Command{
 	},
 }
 
-const upgradeHelp = `bootstrap upgrade replaces this server's agent with the pinned one. The agent starts it when
-it is this server's turn, in muster-upgrade.service; you never need to run it. If the new agent
-is not ready within three minutes, or the directory does not start from it, the old agent is
-restored.
+const upgradeHelp = `bootstrap upgrade replaces this server's agent with the pinned version. The agent starts it in
+muster-upgrade.service during this server's upkeep turn. You do not need to run it manually.
+The upgrade is rolled back if the new agent is not ready within three minutes, or if the
+directory fails to start with the new binary.
 
 Usage: bootstrap upgrade [flags]
 
 Examples:
-  bootstrap status                       # what each server waits for, or why one was rolled back
-  journalctl -u muster-upgrade           # how an upgrade went
+  bootstrap status                       # show pending upgrades and the reason for a rollback
+  journalctl -u muster-upgrade           # show the upgrade log
 
-Exit codes: 0 nothing is left to do, 1 failed (start it again), 77 not root.
+Exit codes: 0 finished or nothing to do, 1 failed (restart it), 77 not root.
 `
 
 var upgradeCommand = cli.Command{
-	Name: "upgrade", Help: upgradeHelp, Root: changesNetwork,
-	Summary: "replace the agent with the pinned one (muster-upgrade.service)",
+	Name: "upgrade", Help: upgradeHelp, Root: "it replaces the agent binary",
+	Summary: "upgrade the agent to the pinned version (muster-upgrade.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {

@@ -33,7 +33,7 @@ func TestStatusOfOthersIsText(t *testing.T) {
 	s := serverStatus("cp1\x1b[2J\ncp2 ready", "10.99.14.9", "worker\nx", "ready\x1b[8m", time.Minute, decreed("forming\nx"))
 	s.Waiting, s.Problem = "a\x1b]0;b\a", "c\u202ed\u2028e"
 	var b strings.Builder
-	if err := writeTable(&b, []member.Status{s}); err != nil {
+	if err := writeStatus(&b, serverList{Servers: []member.Status{s}}, false); err != nil {
 		t.Fatal(err)
 	}
 	if n := strings.Count(b.String(), "\n"); n != 4 || strings.ContainsAny(b.String(), "\x1b\a\u202e\u2028") {

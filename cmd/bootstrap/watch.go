@@ -18,24 +18,21 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// withWatch gives status the flags that repeat it.
-func withWatch(c cli.Command) cli.Command {
-	flags := c.Flags
-	c.Flags = func(set *flag.FlagSet) cli.Run {
-		once := flags(set)
-		watch := set.Bool("watch", false, "redraw every two seconds")
-		timeout := set.Duration("timeout", 0, "with --watch: end as soon as all is well, or after this `time`")
-		return func(ctx context.Context, s cli.Streams, words []string) error {
-			switch {
-			case *timeout < 0 || *timeout > 0 && !*watch || *watch && s.JSON:
-				return cli.Wrong(errors.New("--timeout needs --watch and a time such as 10m, and --watch prints no JSON"))
-			case *watch:
-				return watchStatus(ctx, s, set.Lookup("socket").Value.String(), *timeout)
-			}
-			return once(ctx, s, words)
+// withWatch declares the flags that repeat status. Without --watch, it runs once.
+func withWatch(set *flag.FlagSet, wide *bool, once cli.Run) cli.Run {
+	watch := set.Bool("watch", false, "refresh every two seconds")
+	timeout := set.Duration("timeout", 0, "with --watch, exit as soon as the cluster is healthy, or after this `time`")
+	return func(ctx context.Context, s cli.Streams, words []string) error {
+		switch {
+		case *timeout < 0 || *timeout > 0 && !*watch:
+			return cli.Wrong(errors.New("--timeout requires --watch and a positive duration, such as 10m"))
+		case *watch && (s.JSON || *wide):
+			return cli.Wrong(errors.New("--watch cannot be combined with -o json or --wide"))
+		case *watch:
+			return watchStatus(ctx, s, set.Lookup("socket").Value.String(), *timeout)
 		}
+		return once(ctx, s, words)
 	}
-	return c
 }
 
 // watchStatus goes on while the agent restarts. A pipe gets a frame only when it has changed.
@@ -62,7 +59,7 @@ func watchStatus(ctx context.Context, s cli.Streams, socket string, timeout time
 		}
 		if noTerminal == nil {
 			fmt.Print("\x1b[H\x1b[2J") // s.Out would write it out
-			fmt.Fprint(s.Out, text, time.Now().UTC().Format("15:04:05 UTC"), "; Ctrl-C ends this\n")
+			fmt.Fprint(s.Out, text, time.Now().UTC().Format("15:04:05 UTC"), "; press Ctrl-C to exit\n")
 		} else if text != last {
 			fmt.Fprintln(s.Out, text)
 		}
@@ -98,7 +95,7 @@ func frame(list serverList) string {
 	for i, c := range list.Causes {
 		text := wrap("PROBLEM: "+c.Text, columns)
 		if i > 0 && len(out)+len(text) > lines/2 {
-			out = append(out, fmt.Sprintf("bootstrap status shows %d more.", len(list.Causes)-i))
+			out = append(out, fmt.Sprintf("%s not shown (see bootstrap status).", plural(len(list.Causes)-i, "more problem")))
 			break
 		}
 		out = append(out, text[:min(len(text), lines/2)]...)
@@ -108,7 +105,7 @@ func frame(list serverList) string {
 		return cmp.Or(cmp.Compare(fmt.Sprint(isReady(a)), fmt.Sprint(isReady(b))), member.CompareNames(a.Name, b.Name))
 	})
 	const row = "%-16.16s %-13.13s %-12.12s %.36s"
-	out = append(out, fmt.Sprintf(row, "NAME", "ROLE", "PHASE", "HOLDS, OR WAITS FOR"))
+	out = append(out, fmt.Sprintf(row, "NAME", "ROLE", "STATE", "ELASTIC IP / WAITING FOR"))
 	shown := min(len(servers), lines-len(out)-1)
 	for i, s := range servers {
 		if isReady(s) {
@@ -121,7 +118,7 @@ func frame(list serverList) string {
 	}
 	last := fmt.Sprintf("%d of %d servers are ready", ready, len(servers))
 	if shown < len(servers) {
-		last += fmt.Sprintf("; %d are not shown", len(servers)-shown)
+		last += fmt.Sprintf("; %d not shown", len(servers)-shown)
 	}
 	return strings.Join(append(out, last), "\n") + "\n"
 }

@@ -25,7 +25,7 @@ func TestFrameFitsAConsole(t *testing.T) {
 			t.Errorf("%q", line)
 		}
 	}
-	if text := strings.Join(got, "\n"); len(got) > 22 || !strings.Contains(text, "WAITS FOR\nw70 ") || !strings.Contains(text, "99 of 100 servers are ready; ") {
+	if text := strings.Join(got, "\n"); len(got) > 22 || !strings.Contains(text, "WAITING FOR\nw70 ") || !strings.Contains(text, "99 of 100 servers are ready; ") {
 		t.Error(text)
 	}
 }
@@ -47,12 +47,14 @@ func TestWatchAndTimelineExitCodes(t *testing.T) {
 	}{
 		{"status --watch --timeout 1m", at("ready"), 0, "2 of 2 servers are ready"},
 		{"status --watch --timeout 1ms", at("joining"), 1, "1 of 3 servers are ready"},
-		{"status --watch --timeout 1ms", "/nowhere", 69, "does not answer"},
-		{"status --timeout 1m", at("ready"), 64, "needs --watch"},
+		{"status --watch --timeout 1ms", "/nowhere", 69, "is not responding"},
+		{"status --timeout 1m", at("ready"), 64, "requires --watch"},
+		{"status --watch --wide", at("ready"), 64, "cannot be combined"},
+		{"status --watch -o json", at("ready"), 64, "cannot be combined"},
 		{"timeline --list", at("ready"), 0, "1  formation, "},
 		{"timeline formation --svg", at("ready"), 0, "<svg"},
 		{"timeline 1 -o json", at("ready"), 0, `"critical": true`},
-		{"timeline upgrade", at("ready"), 1, "no episode"},
+		{"timeline upgrade", at("ready"), 1, `episode "upgrade" not found`},
 		{"report", at("joining"), 0, "holds 147.75.194.92"},
 	} {
 		if code, out, talk := bootstrapRun(t, append(strings.Fields(c.line), "--socket", c.socket)...); code != c.code || !strings.Contains(out+talk, c.says) {

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// formed reports whether the cluster exists. Only the latest epoch counts: after a supersede,
+// some servers still report the sealed cluster that was abandoned.
+func (l serverList) formed() bool {
+	var latest uint64
+	for _, s := range l.Servers {
+		latest = max(latest, s.Decree.Epoch)
+	}
+	return slices.ContainsFunc(l.Servers, func(s member.Status) bool {
+		return s.Decree.Epoch == latest && s.Decree.State == string(election.PhaseSealed)
+	})
+}
+
+// summary is the verdict on a formed cluster in which diagnosis found no problem. It says
+// "healthy" exactly when status --watch exits with 0.
+func (l serverList) summary() string {
+	servers := l.named()
+	notReady := slices.DeleteFunc(slices.Clone(servers), isReady)
+	counts := fmt.Sprintf("%d of %s ready", len(servers)-len(notReady), plural(len(servers), "server"))
+	if !l.well() {
+		return fmt.Sprintf("Cluster is formed: %s. Not ready: %s.", counts, nameStates(notReady))
+	}
+	roles := map[member.Role]int{}
+	for _, s := range servers {
+		roles[s.Role]++
+	}
+	text := fmt.Sprintf("Cluster is healthy: %s (%s, %s).", counts, plural(roles[member.ControlPlane], "control plane"), plural(roles[member.Worker], "worker"))
+	if slices.ContainsFunc(l.Servers, needsAttention) {
+		text += " See the warnings below."
+	}
+	return text
+}
+
+// needsAttention covers faults that leave a server ready, and that diagnosis does not report.
+func needsAttention(s member.Status) bool {
+	return s.HasAgent() && (s.Problem != "" || s.Upkeep.State == member.UpkeepRolledBack || !s.Drain.Since.IsZero())
+}
+
+// nameStates lists the first few servers, each with its state and how long it has been in it.
+func nameStates(servers []member.Status) string {
+	const most = 3
+	var names []string
+	for _, s := range servers[:min(most, len(servers))] {
+		state := s.Condition()
+		if state == string(s.Phase) && !s.Since.IsZero() && !s.Time.IsZero() {
+			state += ", " + roughly(s.Time.Sub(s.Since))
+		}
+		names = append(names, fmt.Sprintf("%s (%s)", cmp.Or(s.Name, "?"), state))
+	}
+	text := strings.Join(names, ", ")
+	if len(servers) > most {
+		text += fmt.Sprintf(" and %d more", len(servers)-most)
+	}
+	return text
+}

@@ -83,13 +83,13 @@ func (v *validator) addons(read func(path string) ([]byte, error)) {
 			v.addonWait(index(p+".wait", j), w)
 		}
 		if _, given := v.values[p+".timeout"]; given && a.Timeout < time.Second {
-			v.errorf(p+".timeout", "for example 5m", "%s is not a usable timeout", a.Timeout)
+			v.errorf(p+".timeout", "for example 5m", "invalid timeout %s: must be at least 1s", a.Timeout)
 		}
 	}
 	for i, name := range names {
 		for j := range i {
 			if name == names[j] && name != "" {
-				v.errorf(index(at, i)+".name", "give each add-on its own name", "%q is already the name of element %d", abbreviate(name), j)
+				v.errorf(index(at, i)+".name", "add-on names must be unique", "%q is already used by element %d", abbreviate(name), j)
 				break
 			}
 		}
@@ -106,21 +106,21 @@ func (v *validator) addonSource(p string, a Addon) {
 	}
 	switch {
 	case given > 1:
-		v.errorf(p, "keep one of file, url and inline", "an add-on takes its manifests from one place")
+		v.errorf(p, "keep one of file, url and inline", "only one manifest source may be specified")
 	case given == 0 && v.fine(p+".file", p+".url", p+".inline"):
-		v.errorf(p, "file: calico.yaml, or url: and sha256:, or inline:", "does not say where its manifests are")
+		v.errorf(p, "set file, inline, or url and sha256; for example file: calico.yaml", "no manifest source is specified")
 	case a.URL == "" && a.SHA256 != "":
-		v.errorf(p+".sha256", "add the url, or remove the sha256", "is used with a url only, and there is none")
+		v.errorf(p+".sha256", "add url, or remove sha256", "may only be set together with url")
 	case a.URL != "":
 		if u, err := url.Parse(a.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			v.errorf(p+".url", "for example https://mirror.example.net/calico.yaml", "%q is not an http or https URL", abbreviate(a.URL))
+			v.errorf(p+".url", "for example https://mirror.example.net/calico.yaml", "%q is not a valid http or https URL", abbreviate(a.URL))
 		} else if u.User != nil {
-			v.errorf(p+".url", "serve it without a password: the sha256 protects it", "contains a user name or a password, and user-data is not secret")
+			v.errorf(p+".url", "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
 		}
 		if a.SHA256 == "" {
-			v.missing(p+".sha256", "`curl -sL URL | sha256sum` prints it. Without one a mirror could run anything in the cluster")
+			v.missing(p+".sha256", "compute it with `curl -sL URL | sha256sum`; without a checksum, a mirror could run arbitrary code in the cluster")
 		} else if !isHex(a.SHA256, 64) {
-			v.errorf(p+".sha256", "`curl -sL URL | sha256sum` prints it", "%q is not a sha256: 64 lower-case hex digits", abbreviate(a.SHA256))
+			v.errorf(p+".sha256", "compute it with `curl -sL URL | sha256sum`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(a.SHA256))
 		}
 	}
 }
@@ -128,15 +128,15 @@ func (v *validator) addonSource(p string, a Addon) {
 // embed makes a file beside the cluster file part of it.
 func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error)) {
 	if read == nil {
-		v.errorf(p, "run `userdata render`, which includes it, or use an absolute path in the servers' image", "%q is a file beside the operator's cluster file, and was not included in this one", abbreviate(a.File))
+		v.errorf(p, "run `userdata render` to embed it, or use an absolute path in the server image", "%q is relative to the original cluster file and was not embedded in this copy", abbreviate(a.File))
 		return
 	}
 	data, err := read(a.File)
 	switch {
 	case err != nil:
-		v.errorf(p, "give the path relative to the cluster file", "cannot be read: %v", err)
+		v.errorf(p, "use a path relative to the cluster file", "cannot read the file: %v", err)
 	case len(data) > addonMax:
-		v.errorf(p, "use url and sha256", "%q has %d bytes, the limit is %d", a.File, len(data), addonMax)
+		v.errorf(p, "use url and sha256", "%q is %d bytes, which exceeds the limit of %d", a.File, len(data), addonMax)
 	default:
 		a.File, a.Inline = "", v.manifests(p, string(Text(data)))
 	}
@@ -146,10 +146,10 @@ func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error))
 // reader of YAML takes it.
 func (v *validator) manifests(p, text string) string {
 	if IsHidden(text) {
-		v.warnf(p, "put the manifests back before you render", "is a placeholder for manifests that were hidden when this cluster file was printed")
+		v.warnf(p, "restore the manifests before rendering", "is a placeholder for manifests that were redacted when this cluster file was printed")
 		return text
 	}
-	const elsewhere = "render templates first; kubectl apply --dry-run=client -f FILE shows more"
+	const elsewhere = "render templates first; for details, run kubectl apply --dry-run=client -f FILE"
 	masked, masks := mask([]byte(text))
 	dec := yaml.NewDecoder(bytes.NewReader(masked))
 	objects := 0
@@ -169,7 +169,7 @@ func (v *validator) manifests(p, text string) string {
 		}
 		if wrong := append(masks.unmask(&doc), masks.stopping()...); len(wrong) > 0 {
 			message, hint := wrong[0].wrong(false)
-			v.errorf(p, hint, "line %d of the manifests has %s", wrong[0].at.line, message)
+			v.errorf(p, hint, "line %d of the manifests: %s", wrong[0].at.line, message)
 			return text
 		}
 		if doc.Content[0].Tag == "!!null" {
@@ -181,7 +181,7 @@ func (v *validator) manifests(p, text string) string {
 			Metadata   struct{ Name string }
 		}
 		if doc.Content[0].Kind != yaml.MappingNode {
-			err = errors.New("it " + describe(doc.Content[0]))
+			err = errors.New("expected a mapping, got " + describe(doc.Content[0]))
 		} else {
 			err = doc.Decode(&o)
 		}
@@ -197,7 +197,7 @@ func (v *validator) manifests(p, text string) string {
 		objects++
 	}
 	if objects == 0 {
-		v.errorf(p, "write Kubernetes objects, separated by `---`", "holds no object")
+		v.errorf(p, "add Kubernetes objects, separated by `---`", "contains no objects")
 	}
 	return masks.uncommented(masked)
 }
@@ -211,17 +211,17 @@ func (v *validator) addonWait(p string, w AddonWait) {
 	}
 	switch {
 	case given != 1:
-		v.errorf(p, "{rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME}", "has %d conditions, expected one", given)
+		v.errorf(p, "use {rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME}", "has %d conditions, expected exactly one", given)
 	case w.Rollout != "" && !rolloutRef.MatchString(w.Rollout):
-		v.errorf(p+".rollout", "for example daemonset/calico-node", "%q is not deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
+		v.errorf(p+".rollout", "for example daemonset/calico-node", "%q must have the form deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
 	case w.Of != "" && w.Condition == "":
 		v.missing(p+".condition", "for example condition: Available")
 	case w.Condition != "" && !objectRef.MatchString(w.Of):
-		v.errorf(p+".of", "for example deployment/tigera-operator", "%q is not KIND/NAME", abbreviate(w.Of))
+		v.errorf(p+".of", "for example deployment/tigera-operator", "%q must have the form KIND/NAME", abbreviate(w.Of))
 	case w.CRD != "" && !crdName.MatchString(w.CRD):
-		v.errorf(p+".crd", "for example ippools.crd.projectcalico.org", "%q is not the name of a CRD", abbreviate(w.CRD))
+		v.errorf(p+".crd", "for example ippools.crd.projectcalico.org", "%q is not a valid CRD name", abbreviate(w.CRD))
 	case w.CRD != "" && w.Namespace != "":
-		v.errorf(p+".namespace", "remove it", "a CRD has no namespace")
+		v.errorf(p+".namespace", "remove it", "CRDs are not namespaced")
 	}
 	v.name(p+".namespace", w.Namespace)
 }

@@ -36,33 +36,33 @@ func TestAddonProblems(t *testing.T) {
 		{"url", "- {name: cni, url: 'http://mirror/cni.yaml', sha256: " + sum + "}", ""},
 		{"waits", "- {name: cni, file: cni.yaml, timeout: 2m, wait: [{rollout: daemonset/cni, namespace: kube-system}, {condition: Available, of: deployment/x}, {crd: a.b.io}]}", ""},
 		{"no name", "- {file: cni.yaml}", "22:7: spec.addons[0].name: is missing (for example name: cni)"},
-		{"name", "- {name: CNI, file: cni.yaml}", `22:14: spec.addons[0].name: "CNI" is not a DNS label (use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp)`},
-		{"twice", "- {name: cni, file: cni.yaml}\n    - {name: cni, file: list.yaml}", `23:14: spec.addons[1].name: "cni" is already the name of element 0 (give each add-on its own name)`},
-		{"nothing", "- {name: cni}", "22:7: spec.addons[0]: does not say where its manifests are (file: calico.yaml, or url: and sha256:, or inline:)"},
-		{"two sources", "- {name: cni, file: cni.yaml, url: 'http://m/x', sha256: " + sum + "}", "22:7: spec.addons[0]: an add-on takes its manifests from one place (keep one of file, url and inline)"},
-		{"no digest", "- {name: cni, url: 'http://m/x'}", "22:7: spec.addons[0].sha256: is missing (`curl -sL URL | sha256sum` prints it. Without one a mirror could run anything in the cluster)"},
-		{"bad digest", "- {name: cni, url: 'http://m/x', sha256: abc}", "22:46: spec.addons[0].sha256: \"abc\" is not a sha256: 64 lower-case hex digits (`curl -sL URL | sha256sum` prints it)"},
-		{"digest alone", "- {name: cni, file: cni.yaml, sha256: " + sum + "}", "22:43: spec.addons[0].sha256: is used with a url only, and there is none (add the url, or remove the sha256)"},
-		{"ftp", "- {name: cni, url: 'ftp://m/x', sha256: " + sum + "}", `22:24: spec.addons[0].url: "ftp://m/x" is not an http or https URL (for example https://mirror.example.net/calico.yaml)`},
-		{"password", "- {name: cni, url: 'http://u:p@m/x', sha256: " + sum + "}", `22:24: spec.addons[0].url: contains a user name or a password, and user-data is not secret (serve it without a password: the sha256 protects it)`},
-		{"file is missing", "- {name: cni, file: cilium.yaml}", "22:25: spec.addons[0].file: cannot be read: open cilium.yaml: file does not exist (give the path relative to the cluster file)"},
-		{"file is empty", "- {name: cni, file: empty.yaml}", "22:25: spec.addons[0].file: holds no object (write Kubernetes objects, separated by `---`)"},
-		{"a template", "- {name: cni, file: chart.yaml}", `22:25: spec.addons[0].file: document 1 is not a Kubernetes object: line 1: cannot unmarshal !!map into string (render templates first; kubectl apply --dry-run=client -f FILE shows more)`},
-		{"lines of a template", "- {name: cni, file: if.yaml}", "22:25: spec.addons[0].file: line 1 of the manifests: this is not YAML: did not find expected node content (render templates first; kubectl apply --dry-run=client -f FILE shows more)"},
-		{"a wrong indent", "- {name: cni, file: indent.yaml}", "22:25: spec.addons[0].file: line 10 of the manifests: this is not YAML: did not find expected key (check the indentation, quotes and colons of this line and the one above)"},
+		{"name", "- {name: CNI, file: cni.yaml}", `22:14: spec.addons[0].name: "CNI" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`},
+		{"twice", "- {name: cni, file: cni.yaml}\n    - {name: cni, file: list.yaml}", `23:14: spec.addons[1].name: "cni" is already used by element 0 (add-on names must be unique)`},
+		{"nothing", "- {name: cni}", "22:7: spec.addons[0]: no manifest source is specified (set file, inline, or url and sha256; for example file: calico.yaml)"},
+		{"two sources", "- {name: cni, file: cni.yaml, url: 'http://m/x', sha256: " + sum + "}", "22:7: spec.addons[0]: only one manifest source may be specified (keep one of file, url and inline)"},
+		{"no digest", "- {name: cni, url: 'http://m/x'}", "22:7: spec.addons[0].sha256: is missing (compute it with `curl -sL URL | sha256sum`; without a checksum, a mirror could run arbitrary code in the cluster)"},
+		{"bad digest", "- {name: cni, url: 'http://m/x', sha256: abc}", "22:46: spec.addons[0].sha256: \"abc\" is not a valid sha256: must be 64 lower-case hex digits (compute it with `curl -sL URL | sha256sum`)"},
+		{"digest alone", "- {name: cni, file: cni.yaml, sha256: " + sum + "}", "22:43: spec.addons[0].sha256: may only be set together with url (add url, or remove sha256)"},
+		{"ftp", "- {name: cni, url: 'ftp://m/x', sha256: " + sum + "}", `22:24: spec.addons[0].url: "ftp://m/x" is not a valid http or https URL (for example https://mirror.example.net/calico.yaml)`},
+		{"password", "- {name: cni, url: 'http://u:p@m/x', sha256: " + sum + "}", `22:24: spec.addons[0].url: must not contain credentials, because user-data is not confidential (serve the file without authentication; its sha256 is verified)`},
+		{"file is missing", "- {name: cni, file: cilium.yaml}", "22:25: spec.addons[0].file: cannot read the file: open cilium.yaml: file does not exist (use a path relative to the cluster file)"},
+		{"file is empty", "- {name: cni, file: empty.yaml}", "22:25: spec.addons[0].file: contains no objects (add Kubernetes objects, separated by `---`)"},
+		{"a template", "- {name: cni, file: chart.yaml}", `22:25: spec.addons[0].file: document 1 is not a Kubernetes object: line 1: cannot unmarshal !!map into string (render templates first; for details, run kubectl apply --dry-run=client -f FILE)`},
+		{"lines of a template", "- {name: cni, file: if.yaml}", "22:25: spec.addons[0].file: line 1 of the manifests: invalid YAML: did not find expected node content (render templates first; for details, run kubectl apply --dry-run=client -f FILE)"},
+		{"a wrong indent", "- {name: cni, file: indent.yaml}", "22:25: spec.addons[0].file: line 10 of the manifests: invalid YAML: did not find expected key (check the indentation, quotes and colons of this line and the previous line)"},
 		{"joined emoji without quotes", "- {name: cni, file: emoji.yaml}", ""},
-		{"a page", "- {name: cni, file: page.html}", `22:25: spec.addons[0].file: document 1 is not a Kubernetes object: it is "<html></html>" (render templates first; kubectl apply --dry-run=client -f FILE shows more)`},
-		{"an end of a line for YAML alone", "- {name: cni, file: quoted.yaml}", "22:25: spec.addons[0].file: line 4 of the manifests has an invisible character (U+2028), perhaps copied from a web page (remove it)"},
+		{"a page", "- {name: cni, file: page.html}", `22:25: spec.addons[0].file: document 1 is not a Kubernetes object: expected a mapping, got "<html></html>" (render templates first; for details, run kubectl apply --dry-run=client -f FILE)`},
+		{"an end of a line for YAML alone", "- {name: cni, file: quoted.yaml}", "22:25: spec.addons[0].file: line 4 of the manifests: unexpected invisible character (U+2028), possibly copied from a web page (remove it)"},
 		{"values", "- {name: cni, file: values.yaml}", `22:25: spec.addons[0].file: document 1 is not a Kubernetes object: apiVersion "", kind "", metadata.name "" (all three are required)`},
 		{"inline", "- {name: cni, inline: 'kind: Pod'}", `22:27: spec.addons[0].inline: document 1 is not a Kubernetes object: apiVersion "", kind "Pod", metadata.name "" (all three are required)`},
-		{"wait for nothing", "- {name: cni, file: cni.yaml, wait: [{namespace: x}]}", "22:42: spec.addons[0].wait[0]: has 0 conditions, expected one ({rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME})"},
-		{"wait for two", "- {name: cni, file: cni.yaml, wait: [{crd: a.b, rollout: daemonset/x}]}", "22:42: spec.addons[0].wait[0]: has 2 conditions, expected one ({rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME})"},
-		{"rollout of a pod", "- {name: cni, file: cni.yaml, wait: [{rollout: pod/x}]}", `22:52: spec.addons[0].wait[0].rollout: "pod/x" is not deployment/NAME, daemonset/NAME or statefulset/NAME (for example daemonset/calico-node)`},
-		{"condition of nothing", "- {name: cni, file: cni.yaml, wait: [{condition: Available}]}", `22:42: spec.addons[0].wait[0].of: "" is not KIND/NAME (for example deployment/tigera-operator)`},
+		{"wait for nothing", "- {name: cni, file: cni.yaml, wait: [{namespace: x}]}", "22:42: spec.addons[0].wait[0]: has 0 conditions, expected exactly one (use {rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME})"},
+		{"wait for two", "- {name: cni, file: cni.yaml, wait: [{crd: a.b, rollout: daemonset/x}]}", "22:42: spec.addons[0].wait[0]: has 2 conditions, expected exactly one (use {rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME})"},
+		{"rollout of a pod", "- {name: cni, file: cni.yaml, wait: [{rollout: pod/x}]}", `22:52: spec.addons[0].wait[0].rollout: "pod/x" must have the form deployment/NAME, daemonset/NAME or statefulset/NAME (for example daemonset/calico-node)`},
+		{"condition of nothing", "- {name: cni, file: cni.yaml, wait: [{condition: Available}]}", `22:42: spec.addons[0].wait[0].of: "" must have the form KIND/NAME (for example deployment/tigera-operator)`},
 		{"of without condition", "- {name: cni, file: cni.yaml, wait: [{of: deployment/x}]}", "22:42: spec.addons[0].wait[0].condition: is missing (for example condition: Available)"},
-		{"CRD in a namespace", "- {name: cni, file: cni.yaml, wait: [{crd: a.b, namespace: x}]}", "22:64: spec.addons[0].wait[0].namespace: a CRD has no namespace (remove it)"},
-		{"CRD", "- {name: cni, file: cni.yaml, wait: [{crd: ippools}]}", `22:48: spec.addons[0].wait[0].crd: "ippools" is not the name of a CRD (for example ippools.crd.projectcalico.org)`},
-		{"timeout", "- {name: cni, file: cni.yaml, timeout: 0s}", "22:44: spec.addons[0].timeout: 0s is not a usable timeout (for example 5m)"},
+		{"CRD in a namespace", "- {name: cni, file: cni.yaml, wait: [{crd: a.b, namespace: x}]}", "22:64: spec.addons[0].wait[0].namespace: CRDs are not namespaced (remove it)"},
+		{"CRD", "- {name: cni, file: cni.yaml, wait: [{crd: ippools}]}", `22:48: spec.addons[0].wait[0].crd: "ippools" is not a valid CRD name (for example ippools.crd.projectcalico.org)`},
+		{"timeout", "- {name: cni, file: cni.yaml, timeout: 0s}", "22:44: spec.addons[0].timeout: invalid timeout 0s: must be at least 1s (for example 5m)"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestAddonsAreEmbedded(t *testing.T) {
 	if diff := cmp.Diff([]Addon{{Name: "cni", Inline: configMap}}, back.Spec.Addons); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
-	if _, problems = Parse("c.yaml", []byte(text)); !strings.Contains(fmt.Sprint(problems), "is a file beside the operator's cluster file") {
+	if _, problems = Parse("c.yaml", []byte(text)); !strings.Contains(fmt.Sprint(problems), "is relative to the original cluster file") {
 		t.Errorf("a file that is not embedded: %v", problems)
 	}
 }

@@ -65,20 +65,20 @@ func (v *validator) artifacts() {
 	a := v.Spec.Artifacts
 	for i, m := range a.Mirrors {
 		if m != Publishers {
-			v.artifactURL(index(at+".mirrors", i), m, "write publishers, or a base URL such as http://10.0.0.5/mirror")
+			v.artifactURL(index(at+".mirrors", i), m, "use publishers, or a base URL such as http://10.0.0.5/mirror")
 		}
 	}
 	v.distinct(at+".mirrors", a.Mirrors)
 	for i, arch := range a.Architectures {
 		if !slices.Contains(architectures, arch) {
-			v.errorf(index(at+".architectures", i), "allowed: amd64, arm64", "%q is not an architecture that the agent is built for", abbreviate(arch))
+			v.errorf(index(at+".architectures", i), "allowed: amd64, arm64", "unsupported architecture %q", abbreviate(arch))
 		}
 	}
 	v.distinct(at+".architectures", a.Architectures)
 	n := a.Versions
 	for key, version := range map[string]string{"agent": n.Agent, "containerd": n.Containerd, "runc": n.Runc, "cniPlugins": n.CNIPlugins, "crictl": n.Crictl} {
 		if version != "" && !releaseWord.MatchString(version) {
-			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a release", abbreviate(version))
+			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a valid version", abbreviate(version))
 		}
 	}
 	var names []string
@@ -86,13 +86,13 @@ func (v *validator) artifacts() {
 		p := index(at+".images", i)
 		v.name(p+".name", image.Name)
 		if slices.Contains(names, image.Name) && image.Name != "" {
-			v.errorf(p+".name", "give each archive its own name", "two archives are called %q", image.Name)
+			v.errorf(p+".name", "archive names must be unique", "duplicate archive name %q", image.Name)
 		}
 		names = append(names, image.Name)
 		for j, u := range image.URLs {
 			v.artifactURL(index(p+".urls", j), u, "for example http://10.0.0.5/images-ARCH.tar")
 			if path.Base(u) != path.Base(image.URLs[0]) {
-				v.errorf(index(p+".urls", j), "give the file the name "+path.Base(image.URLs[0])+" there", "names a different file than the first URL")
+				v.errorf(index(p+".urls", j), "rename the file to "+path.Base(image.URLs[0]), "must have the same file name as the first URL")
 			}
 		}
 	}
@@ -103,9 +103,9 @@ func (v *validator) artifactURL(path, text, hint string) {
 	u, err := url.Parse(text)
 	switch {
 	case err == nil && u.User != nil:
-		v.errorf(path, "serve it without a password: the sha256 protects it", "contains a user name or a password, and user-data is not secret")
+		v.errorf(path, "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
 	case err != nil || !agentURL.MatchString(text) || u.RawQuery != "" || u.Fragment != "" || !slices.Contains([]string{"http", "https", "file"}, u.Scheme) || (u.Host == "") != (u.Scheme == "file"):
-		v.errorf(path, hint, "%q is not an http, https or file URL", abbreviate(text))
+		v.errorf(path, hint, "%q is not a valid http, https or file URL", abbreviate(text))
 	}
 }
 

@@ -32,15 +32,15 @@ func (v *validator) cloud() {
 	switch {
 	case v.Spec.Kubernetes.CloudProvider == "":
 		if given != (CloudController{}) && v.fine(provider) {
-			v.errorf(controller, "remove it, or write cloudProvider: external", "is used with cloudProvider: external only")
+			v.errorf(controller, "remove it, or set cloudProvider: external", "requires cloudProvider: external")
 		}
 	case given.Addon != "" && given.Manual:
-		v.errorf(controller, "keep one of them", "has both addon and manual, which contradict each other")
+		v.errorf(controller, "keep one of them", "addon and manual are mutually exclusive")
 	case given.Manual:
 	case given.Addon == "":
 		if v.fine(controller, controller+".addon", controller+".manual") {
-			v.errorf(provider, "write {addon: NAME} for the add-on that contains the manager, or {manual: true} if you install it yourself; or remove cloudProvider",
-				"does not say who installs the cloud controller manager; without one every node keeps the taint %s, and no pod starts, not even CoreDNS", uninitialized)
+			v.errorf(provider, "set cloudController to {addon: NAME} for the add-on that contains it, or to {manual: true} if you install it yourself; or remove cloudProvider",
+				"no cloud controller manager is configured; every node would keep the taint %s, and no pods would start, including CoreDNS", uninitialized)
 		}
 	default:
 		v.cloudAddon(controller+".addon", given.Addon)
@@ -55,20 +55,20 @@ func (v *validator) cloudAddon(p, name string) {
 	}
 	at := slices.Index(names, name)
 	if at < 0 {
-		hint := "add it to addons, or write {manual: true}"
+		hint := "add it to addons, or use {manual: true}"
 		if near := nearest(name, names); near != "" {
 			hint = "did you mean " + near + "?"
 		}
-		v.errorf(p, hint, "no element of addons is called %q", abbreviate(name))
+		v.errorf(p, hint, "add-on %q not found in spec.addons", abbreviate(name))
 		return
 	}
 	if own := v.Spec.Addons[at]; own.Inline != "" {
 		if strings.Contains(own.Inline, "cloud-provider-equinix-metal") {
-			v.warnf(p, "remove it: its project is archived", "this manager uses the API of Equinix Metal, which was shut down on 2026-06-30: it never removes the taint")
+			v.warnf(p, "remove it; the project is archived", "this cloud controller manager uses the Equinix Metal API, which was shut down on 2026-06-30, so it will never remove the taint")
 		}
 		if !slices.ContainsFunc(workloads(own.Inline), workload.starts) {
-			v.errorf(p, "give its pods the toleration {key: "+uninitialized+", value: \"true\", effect: NoSchedule}",
-				"no Deployment, DaemonSet or StatefulSet in add-on %s tolerates %s, the taint of every node until the manager runs", name, uninitialized)
+			v.errorf(p, "add the toleration {key: "+uninitialized+", value: \"true\", effect: NoSchedule}",
+				"no Deployment, DaemonSet or StatefulSet in add-on %s tolerates %s, which taints every node until the cloud controller manager is running", name, uninitialized)
 		}
 	}
 	var kept []string // what the taint keeps out, as a wait names it
@@ -84,8 +84,8 @@ func (v *validator) cloudAddon(p, name string) {
 			if !slices.Contains(kept, w.Namespace+" "+w.Rollout) && !slices.Contains(kept, w.Namespace+" "+w.Of) {
 				continue
 			}
-			v.errorf(index(index("spec.addons", i)+".wait", j), "put "+name+" before this add-on in the list, or remove the wait",
-				"the wait never ends: these pods do not tolerate %s, and add-on %s, which removes that taint, comes after it", uninitialized, name)
+			v.errorf(index(index("spec.addons", i)+".wait", j), "move "+name+" before this add-on in the list, or remove the wait",
+				"this wait would never complete: the pods do not tolerate %s, and add-on %s, which removes the taint, is applied later", uninitialized, name)
 		}
 	}
 }

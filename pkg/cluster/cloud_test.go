@@ -43,35 +43,35 @@ func TestCloudProblems(t *testing.T) {
 		{"an add-on that is read on servers", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: /usr/share/ccm.yaml}]", nil},
 		{"by hand", "cloudProvider: external\n    cloudController: {manual: true}", "[]", nil},
 		{"another provider", "cloudProvider: equinixmetal\n    cloudController: {manual: true}", "[]", []string{
-			`18:20: spec.kubernetes.cloudProvider: "equinixmetal" is not allowed (allowed: external)`,
+			`18:20: spec.kubernetes.cloudProvider: unsupported value "equinixmetal" (allowed: external)`,
 		}},
 		{"nobody", "cloudProvider: external\n    cloudController: {}", "[{name: ccm, file: ccm.yaml}]", []string{
-			"18:20: spec.kubernetes.cloudProvider: does not say who installs the cloud controller manager; without one every node keeps the taint node.cloudprovider.kubernetes.io/uninitialized, and no pod starts, not even CoreDNS (write {addon: NAME} for the add-on that contains the manager, or {manual: true} if you install it yourself; or remove cloudProvider)",
+			"18:20: spec.kubernetes.cloudProvider: no cloud controller manager is configured; every node would keep the taint node.cloudprovider.kubernetes.io/uninitialized, and no pods would start, including CoreDNS (set cloudController to {addon: NAME} for the add-on that contains it, or to {manual: true} if you install it yourself; or remove cloudProvider)",
 		}},
 		{"both", "cloudProvider: external\n    cloudController: {manual: true, addon: ccm}", "[{name: ccm, file: ccm.yaml}]", []string{
-			"19:22: spec.kubernetes.cloudController: has both addon and manual, which contradict each other (keep one of them)",
+			"19:22: spec.kubernetes.cloudController: addon and manual are mutually exclusive (keep one of them)",
 		}},
 		{"a manager for nothing", "cloudController: {addon: ccm}", "[{name: ccm, file: ccm.yaml}]", []string{
-			"18:22: spec.kubernetes.cloudController: is used with cloudProvider: external only (remove it, or write cloudProvider: external)",
+			"18:22: spec.kubernetes.cloudController: requires cloudProvider: external (remove it, or set cloudProvider: external)",
 		}},
 		{"no such add-on", "cloudProvider: external\n    cloudController: {addon: ccn}", "[{name: ccm, file: ccm.yaml}]", []string{
-			`19:30: spec.kubernetes.cloudController.addon: no element of addons is called "ccn" (did you mean ccm?)`,
+			`19:30: spec.kubernetes.cloudController.addon: add-on "ccn" not found in spec.addons (did you mean ccm?)`,
 		}},
 		{"no add-ons", "cloudProvider: external\n    cloudController: {addon: ccm}", "[]", []string{
-			`19:30: spec.kubernetes.cloudController.addon: no element of addons is called "ccm" (add it to addons, or write {manual: true})`,
+			`19:30: spec.kubernetes.cloudController.addon: add-on "ccm" not found in spec.addons (add it to addons, or use {manual: true})`,
 		}},
 		{"no pods", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: map.yaml}]", []string{
-			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, the taint of every node until the manager runs (give its pods the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
+			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, which taints every node until the cloud controller manager is running (add the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
 		}},
 		{"kept out", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: kept.yaml}]", []string{
-			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, the taint of every node until the manager runs (give its pods the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
+			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, which taints every node until the cloud controller manager is running (add the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
 		}},
 		{"a wait before it", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: cni, file: cni.yaml, wait: [{rollout: daemonset/cni, namespace: kube-system}, {condition: Available, of: deployment/controllers, namespace: kube-system}]}, {name: ccm, file: ccm.yaml}]", []string{
-			"23:97: spec.addons[0].wait[1]: the wait never ends: these pods do not tolerate node.cloudprovider.kubernetes.io/uninitialized, and add-on ccm, which removes that taint, comes after it (put ccm before this add-on in the list, or remove the wait)",
+			"23:97: spec.addons[0].wait[1]: this wait would never complete: the pods do not tolerate node.cloudprovider.kubernetes.io/uninitialized, and add-on ccm, which removes the taint, is applied later (move ccm before this add-on in the list, or remove the wait)",
 		}},
 		{"a wait after it", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: ccm.yaml}, {name: cni, file: cni.yaml, wait: [{rollout: deployment/controllers, namespace: kube-system}]}]", nil},
 		{"a service that is gone", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: metal.yaml}]", []string{
-			"19:30: warning: spec.kubernetes.cloudController.addon: this manager uses the API of Equinix Metal, which was shut down on 2026-06-30: it never removes the taint (remove it: its project is archived)",
+			"19:30: warning: spec.kubernetes.cloudController.addon: this cloud controller manager uses the Equinix Metal API, which was shut down on 2026-06-30, so it will never remove the taint (remove it; the project is archived)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

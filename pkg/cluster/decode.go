@@ -105,15 +105,15 @@ var (
 // value decodes a node into v. tag is the struct tag of the field that v is.
 func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
-		hint := "write the value out"
+		hint := "repeat the value instead"
 		if isNull(n) {
-			hint = "a value that begins with & needs quotes"
+			hint = "a value that begins with & must be quoted"
 		}
 		d.refuse(n, path, hint, "anchors and aliases are not supported")
 		return
 	}
 	if strings.Contains(n.Value, "PRIVATE KEY-----") {
-		d.refuse(n, path, "remove it; muster creates the cluster's keys on the servers", "contains a private key, which anyone who can read the user-data would have")
+		d.refuse(n, path, "remove it; muster creates the cluster's keys on the servers", "contains a private key, which would be exposed to anyone who can read the user-data")
 		return
 	}
 	d.values[path] = place{n.Line, n.Column}
@@ -128,7 +128,7 @@ func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v refl
 		} else if n.Kind == yaml.MappingNode || isNull(n) {
 			d.structure(n, path, v)
 		} else {
-			d.refuse(n, path, asMapping(v.Type(), path, n), "%s, expected a mapping", describe(n))
+			d.refuse(n, path, asMapping(v.Type(), path, n), "expected a mapping, got %s", describe(n))
 		}
 	case reflect.Slice:
 		d.list(n, path, tag, v)
@@ -166,9 +166,9 @@ func asMapping(t reflect.Type, path string, n *yaml.Node) string {
 		pairs = append(pairs, "file: "+abbreviate(n.Value))
 	}
 	if len(pairs) == 0 || n.Kind != yaml.ScalarNode || t == reflect.TypeFor[Cluster]() {
-		return "keys: " + strings.Join(keysOf(t), ", ")
+		return "valid keys: " + strings.Join(keysOf(t), ", ")
 	}
-	return "write {" + strings.Join(pairs, ", ") + "}"
+	return "use {" + strings.Join(pairs, ", ") + "}"
 }
 
 // asElement is how one value is written where a type is expected.
@@ -180,7 +180,7 @@ func asElement(t reflect.Type, path string, n *yaml.Node) string {
 	case err == nil && t == prefixType:
 		return strings.TrimSuffix(strings.Fields(lengthened(path, a))[0], ",")
 	case t.Kind() == reflect.Struct && !isScalarStruct(t):
-		return strings.TrimPrefix(asMapping(t, path, n), "write ")
+		return strings.TrimPrefix(asMapping(t, path, n), "use ")
 	}
 	return abbreviate(n.Value)
 }
@@ -218,9 +218,9 @@ func (d *decoder) structure(n *yaml.Node, path string, v reflect.Value) {
 			if f.Tag.Get("required") != "" {
 				d.refuse(vn, join(path, key), exampleOf(key, f.Tag), "has no value")
 			} else if vn.Value == "" {
-				d.refuse(vn, join(path, key), "give it a value, or remove the key", "has no value")
+				d.refuse(vn, join(path, key), "set a value, or remove the key", "has no value")
 			} else {
-				d.refuse(vn, join(path, key), "remove the key, or write \""+vn.Value+"\" in quotes if that is the word", "%s means no value in YAML", vn.Value)
+				d.refuse(vn, join(path, key), "remove the key, or use \""+vn.Value+"\" in quotes for the literal string", "%s is a null value in YAML", vn.Value)
 			}
 			return
 		}
@@ -254,12 +254,12 @@ func (d *decoder) pairs(n *yaml.Node, path string, each func(key string, kn, vn 
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		kn, vn := n.Content[i], n.Content[i+1]
 		if kn.Kind != yaml.ScalarNode {
-			d.refuse(kn, path, "write it as `key: value`", "a key must be a single word, this one %s", describe(kn))
+			d.refuse(kn, path, "use the form `key: value`", "a key must be a scalar, got %s", describe(kn))
 			continue
 		}
 		key := kn.Value
 		if old := first[key]; old != nil {
-			d.add(SeverityError, place{kn.Line, kn.Column}, join(path, abbreviate(key)), "keep one of them", fmt.Sprintf("given twice, first in line %d", old.Line))
+			d.add(SeverityError, place{kn.Line, kn.Column}, join(path, abbreviate(key)), "keep one of them", fmt.Sprintf("duplicate key, first defined on line %d", old.Line))
 			continue
 		}
 		first[key] = kn
@@ -284,10 +284,10 @@ func (d *decoder) list(n *yaml.Node, path string, tag reflect.StructTag, v refle
 			first = n.Content[0].Value
 		}
 		if strings.IndexAny(first, "–—−•·") == 0 {
-			d.refuse(n, path, "retype the dash as - followed by a space", "begins with %c, which a word processor puts in place of a dash; expected a list", []rune(first)[0])
+			d.refuse(n, path, "replace it with - followed by a space", "expected a list, but the value begins with the typographic character %c instead of a hyphen", []rune(first)[0])
 			return
 		}
-		d.refuse(n, path, "write it as a list: ["+asElement(v.Type().Elem(), path, n)+"]", "%s, expected a list", describe(n))
+		d.refuse(n, path, "use a list: ["+asElement(v.Type().Elem(), path, n)+"]", "expected a list, got %s", describe(n))
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
@@ -295,7 +295,7 @@ func (d *decoder) list(n *yaml.Node, path string, tag reflect.StructTag, v refle
 		at := fmt.Sprintf("%s[%d]", path, i)
 		d.keys[at] = place{item.Line, item.Column}
 		if isNull(item) && v.Type().Elem().Kind() != reflect.Interface {
-			d.refuse(item, at, "remove it, or give it a value", "is an empty element")
+			d.refuse(item, at, "remove it, or set a value", "list element is empty")
 			continue
 		}
 		d.value(item, at, tag, v.Index(i))
@@ -308,7 +308,7 @@ func (d *decoder) mapping(n *yaml.Node, path string, tag reflect.StructTag, v re
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		d.refuse(n, path, "write it as `key: value`", "%s, expected a mapping", describe(n))
+		d.refuse(n, path, "use the form `key: value`", "expected a mapping, got %s", describe(n))
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))
@@ -340,7 +340,7 @@ func (d *decoder) free(n *yaml.Node, path string, v reflect.Value) {
 		case n.Tag == "!!timestamp":
 			v.Set(reflect.ValueOf(n.Value)) // JSON has no times; what they are passed to wants text
 		case err != nil || !isPlain(x):
-			d.refuse(n, path, "use text, a number, true, false, a list or a mapping", "%s, which is not supported here", describe(n))
+			d.refuse(n, path, "use a string, a number, a boolean, a list or a mapping", "unsupported value %s", describe(n))
 		case x != nil:
 			v.Set(reflect.ValueOf(x))
 		}
@@ -385,7 +385,7 @@ func containsOthers(t reflect.Type) bool {
 // exampleOf is the hint for a key that is missing.
 func exampleOf(key string, tag reflect.StructTag) string {
 	if allowed := strings.Fields(tag.Get("allowed")); len(allowed) == 1 {
-		return "write " + key + ": " + allowed[0]
+		return "set " + key + ": " + allowed[0]
 	} else if len(allowed) > 1 {
 		return "allowed: " + strings.Join(allowed, ", ")
 	}

@@ -67,7 +67,7 @@ func (s Spec) PacketAPIs() []PacketAPI {
 func ParseToken(data []byte) (Secret, error) {
 	line, err := onlyLine(data)
 	if err != nil {
-		return "", fmt.Errorf("the file of the token %w", err)
+		return "", fmt.Errorf("the token file %w", err)
 	}
 	return Secret(line), checkToken(Secret(line))
 }
@@ -76,7 +76,7 @@ func ParseToken(data []byte) (Secret, error) {
 func checkToken(token Secret) error {
 	const most = 1024
 	if n := len(token.Reveal()); n > most || strings.ContainsFunc(token.Reveal(), func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return errors.New("the token contains spaces or characters that are invalid in an HTTP header; expected the single word that the API issued")
+		return errors.New("the token contains spaces or characters that are invalid in an HTTP header; expected only the token issued by the API")
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (v *validator) discovery() {
 		ways = append(ways, set...)
 		switch {
 		case len(set) > 1:
-			v.errorf(p, "write separate elements: - "+set[0]+": …", "combines %s; each element takes one method", strings.Join(set, " and "))
+			v.errorf(p, "use a separate element for each: - "+set[0]+": …", "combines %s; only one method is allowed per element", strings.Join(set, " and "))
 		case len(set) == 0 && v.fine(p+".packetAPI") && v.fine(p+".subnet") && v.fine(p+".dns"):
 			v.missing(p+".static", "for example static: [10.99.14.9]; or subnet: private, dns: NAME, multicast: true, packetAPI: {…}, eip: true")
 		}
@@ -116,7 +116,7 @@ func (v *validator) discovery() {
 		v.dnsName(p+".dns", d.DNS)
 		v.packetAPI(p+".packetAPI", d.PacketAPI)
 		if d.EIP && v.Spec.Kubernetes.Endpoint.Address == "" {
-			v.errorf(p+".eip", "set kubernetes.endpoint, or name servers: - static: [10.99.14.9]", "needs kubernetes.endpoint, which is not set")
+			v.errorf(p+".eip", "set kubernetes.endpoint, or list server addresses: - static: [10.99.14.9]", "requires kubernetes.endpoint to be set")
 		}
 		for j, a := range d.Static {
 			v.staticSeed(fmt.Sprintf("%s.static[%d]", p, j), a, all)
@@ -128,10 +128,10 @@ func (v *validator) discovery() {
 
 func (v *validator) staticSeed(p string, a netip.Addr, all []string) {
 	if !isUnicast(a) {
-		v.errorf(p, "write the private address of a founding server", "%s cannot be the address of a server", a)
+		v.errorf(p, "use the private address of a founding server", "%s is not a valid server address", a)
 	}
 	if slices.Contains(all, a.String()) {
-		v.errorf(p, "remove it here", "%s is listed twice", a)
+		v.errorf(p, "remove the duplicate", "%s is listed twice", a)
 	}
 	v.example(p, a)
 }
@@ -142,13 +142,13 @@ func (v *validator) enoughDiscovery(at string, ways, static []string) {
 	others := slices.ContainsFunc(ways, func(w string) bool { return w != "static" && w != "eip" })
 	switch {
 	case len(v.Spec.Discovery) == 0 && v.Spec.Join.CA != "":
-		v.missing(at, "a server that joins must find the cluster: - static: [10.99.14.9, 10.99.14.11], private addresses of its servers")
+		v.missing(at, "required for a joining server to find the cluster; list private addresses of its servers, for example - static: [10.99.14.9, 10.99.14.11]")
 	case len(v.Spec.Discovery) == 0 && n > 1:
-		v.missing(at, fmt.Sprintf("%d servers must find each other: - static: [10.99.14.9, 10.99.14.11], private addresses of founding servers", n))
+		v.missing(at, fmt.Sprintf("required for %d servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11]", n))
 	case len(ways) > 0 && len(static) == 0 && !others && v.Spec.Join.CA == "" && n > 1:
-		v.errorf(at, "add another method, such as - subnet: private", "eip finds a cluster that has already formed; founding servers cannot find each other with it")
+		v.errorf(at, "add another method, such as - subnet: private", "eip only discovers an existing cluster; founding servers cannot use it to find each other")
 	case len(static) == 1 && n > 2 && !others && v.whole(at):
-		v.warnf(at, "list private addresses of more founding servers", "if %s does not boot, the other servers never find each other", static[0])
+		v.warnf(at, "list private addresses of more founding servers", "if %s does not boot, the other servers cannot discover each other", static[0])
 	}
 }
 
@@ -159,15 +159,15 @@ func (v *validator) subnet(p, subnet string) {
 	prefix, err := netip.ParsePrefix(subnet)
 	switch {
 	case err != nil:
-		hint := "write private, or a range such as 10.99.14.0/24"
+		hint := "use private, or a range such as 10.99.14.0/24"
 		if a, err := netip.ParseAddr(subnet); err == nil && a.Is4() {
-			hint = "write " + netip.PrefixFrom(a, 24).Masked().String()
+			hint = "use " + netip.PrefixFrom(a, 24).Masked().String()
 		}
-		v.errorf(p, hint, "%q is not a range of addresses", abbreviate(subnet))
+		v.errorf(p, hint, "%q is not a valid CIDR", abbreviate(subnet))
 	case prefix != prefix.Masked():
-		v.errorf(p, "write "+prefix.Masked().String(), "%s has host bits set", prefix)
+		v.errorf(p, "use "+prefix.Masked().String(), "%s has host bits set", prefix)
 	case prefix.Addr().BitLen()-prefix.Bits() > 12: // 1<<12 is SubnetMost
-		v.errorf(p, fmt.Sprintf("at most %d addresses, a /%d; write several ranges as separate elements", SubnetMost, prefix.Addr().BitLen()-12), "%s has too many addresses to probe", prefix)
+		v.errorf(p, fmt.Sprintf("the limit is %d addresses, a /%d; split the range into separate elements", SubnetMost, prefix.Addr().BitLen()-12), "%s has too many addresses to probe", prefix)
 	default:
 		v.example(p, prefix.Addr())
 	}
@@ -181,9 +181,9 @@ func (v *validator) dnsName(p, name string) {
 		return
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
-		v.errorf(p, "write - static: ["+name+"]", "%s is an address, expected a name", name)
+		v.errorf(p, "use - static: ["+name+"]", "%s is an IP address, expected a DNS name", name)
 	} else if len(name) > 253 || !dnsLabels.MatchString(name) {
-		v.errorf(p, "for example k8s.example.net, or _muster._udp.example.net for SRV records", "%q is not a DNS name", abbreviate(name))
+		v.errorf(p, "for example k8s.example.net, or _muster._udp.example.net for SRV records", "%q is not a valid DNS name", abbreviate(name))
 	}
 }
 
@@ -195,12 +195,12 @@ func (v *validator) packetAPI(p string, api PacketAPI) {
 	switch {
 	case api.URL == "": // said to be missing
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		v.errorf(p+".url", "for example https://api.example.net/metal/v1", "%q is not an http or https URL with a host and without user, query or fragment", abbreviate(api.URL))
+		v.errorf(p+".url", "for example https://api.example.net/metal/v1", "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(api.URL))
 	case u.Scheme == "http":
 		v.warnf(p+".url", "use https", "sends the token over the network unencrypted")
 	}
 	if api.Project != "" && url.PathEscape(api.Project) != api.Project {
-		v.errorf(p+".project", "use the project's ID, not its name", "%q is not a project ID", abbreviate(api.Project))
+		v.errorf(p+".project", "use the project's ID, not its name", "%q is not a valid project ID", abbreviate(api.Project))
 	}
-	v.warnf(p, "use a read-only token that is limited to this project", "user-data contains the token, and anyone who reaches the metadata service can read it")
+	v.warnf(p, "use a read-only token that is limited to this project", "the token is stored in the user-data, where anyone with access to the metadata service can read it")
 }

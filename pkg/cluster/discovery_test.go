@@ -13,7 +13,7 @@ import (
 // TestDiscovery holds what is said about each way to find peers.
 func TestDiscovery(t *testing.T) {
 	const api = "packetAPI: {url: 'https://api.example.net/metal/v1', project: 93125c2a"
-	const token = "12:18: warning: spec.discovery[0].packetAPI: user-data contains the token, and anyone who reaches the metadata service can read it (use a read-only token that is limited to this project)"
+	const token = "12:18: warning: spec.discovery[0].packetAPI: the token is stored in the user-data, where anyone with access to the metadata service can read it (use a read-only token that is limited to this project)"
 	for name, row := range map[string]struct {
 		discovery string // the elements, in YAML
 		want      []string
@@ -21,33 +21,33 @@ func TestDiscovery(t *testing.T) {
 		"all":     {"subnet: private}, {dns: k8s.example.net}, {dns: _muster._udp.example.net.}, {multicast: true}, {eip: true}, {static: [10.99.14.9]", nil},
 		"a range": {"subnet: 10.99.16.0/20", nil},
 		"two ways in one": {"static: [10.99.14.9], dns: k8s.example.net", []string{
-			"12:6: spec.discovery[0]: combines static and dns; each element takes one method (write separate elements: - static: …)",
+			"12:6: spec.discovery[0]: combines static and dns; only one method is allowed per element (use a separate element for each: - static: …)",
 		}},
 		"no range": {"subnet: local", []string{
-			`12:15: spec.discovery[0].subnet: "local" is not a range of addresses (write private, or a range such as 10.99.14.0/24)`,
+			`12:15: spec.discovery[0].subnet: "local" is not a valid CIDR (use private, or a range such as 10.99.14.0/24)`,
 		}},
 		"crooked range": {"subnet: 10.99.14.9/24", []string{
-			"12:15: spec.discovery[0].subnet: 10.99.14.9/24 has host bits set (write 10.99.14.0/24)",
+			"12:15: spec.discovery[0].subnet: 10.99.14.9/24 has host bits set (use 10.99.14.0/24)",
 		}},
 		"large range": {"subnet: 10.0.0.0/19}, {subnet: 'fd00::/64'", []string{
-			"12:15: spec.discovery[0].subnet: 10.0.0.0/19 has too many addresses to probe (at most 4096 addresses, a /20; write several ranges as separate elements)",
-			"12:38: spec.discovery[1].subnet: fd00::/64 has too many addresses to probe (at most 4096 addresses, a /116; write several ranges as separate elements)",
+			"12:15: spec.discovery[0].subnet: 10.0.0.0/19 has too many addresses to probe (the limit is 4096 addresses, a /20; split the range into separate elements)",
+			"12:38: spec.discovery[1].subnet: fd00::/64 has too many addresses to probe (the limit is 4096 addresses, a /116; split the range into separate elements)",
 		}},
 		"pods in the range": {"subnet: 172.16.4.0/24", []string{
-			"12:15: spec.discovery[0].subnet: discovery range 172.16.4.0/24 overlaps pod range 172.16.0.0/12, in line 16 (set kubernetes.podSubnets to a range that shares no address with others, such as [10.244.0.0/16])",
+			"12:15: spec.discovery[0].subnet: discovery range 172.16.4.0/24 overlaps pod range 172.16.0.0/12, defined on line 16 (set kubernetes.podSubnets to a range that does not overlap any other, such as [10.244.0.0/16])",
 		}},
 		"names that are none": {"dns: 10.99.14.9}, {dns: 'k8s example'}, {dns: -k8s", []string{
-			"12:12: spec.discovery[0].dns: 10.99.14.9 is an address, expected a name (write - static: [10.99.14.9])",
-			`12:31: spec.discovery[1].dns: "k8s example" is not a DNS name (for example k8s.example.net, or _muster._udp.example.net for SRV records)`,
-			`12:53: spec.discovery[2].dns: "-k8s" is not a DNS name (for example k8s.example.net, or _muster._udp.example.net for SRV records)`,
+			"12:12: spec.discovery[0].dns: 10.99.14.9 is an IP address, expected a DNS name (use - static: [10.99.14.9])",
+			`12:31: spec.discovery[1].dns: "k8s example" is not a valid DNS name (for example k8s.example.net, or _muster._udp.example.net for SRV records)`,
+			`12:53: spec.discovery[2].dns: "-k8s" is not a valid DNS name (for example k8s.example.net, or _muster._udp.example.net for SRV records)`,
 		}},
 		"an API":          {api + ", tag: muster, metro: ny}", []string{token}},
 		"no project":      {"packetAPI: {url: 'https://api.example.net'}", []string{"12:7: spec.discovery[0].packetAPI.project: is missing (for example project: 93125c2a-8b78-4d4f-a3c4-7367d6b7cca8)", token}},
-		"a plain API":     {"packetAPI: {url: 'http://10.0.0.2/metal/v1', project: a/b}", []string{token, "12:24: warning: spec.discovery[0].packetAPI.url: sends the token over the network unencrypted (use https)", `12:61: spec.discovery[0].packetAPI.project: "a/b" is not a project ID (use the project's ID, not its name)`}},
-		"a password":      {"packetAPI: {url: 'https://u:p@api.example.net', project: a}", []string{token, `12:24: spec.discovery[0].packetAPI.url: "https://u:p@api.example.net" is not an http or https URL with a host and without user, query or fragment (for example https://api.example.net/metal/v1)`}},
-		"the token in it": {api + ", token: abc}", []string{token, "12:79: spec.discovery[0].packetAPI.token: unknown key (keys here: url, project, tag, metro)"}},
+		"a plain API":     {"packetAPI: {url: 'http://10.0.0.2/metal/v1', project: a/b}", []string{token, "12:24: warning: spec.discovery[0].packetAPI.url: sends the token over the network unencrypted (use https)", `12:61: spec.discovery[0].packetAPI.project: "a/b" is not a valid project ID (use the project's ID, not its name)`}},
+		"a password":      {"packetAPI: {url: 'https://u:p@api.example.net', project: a}", []string{token, `12:24: spec.discovery[0].packetAPI.url: "https://u:p@api.example.net" must be an http or https URL with a host and no credentials, query or fragment (for example https://api.example.net/metal/v1)`}},
+		"the token in it": {api + ", token: abc}", []string{token, "12:79: spec.discovery[0].packetAPI.token: unknown key (valid keys: url, project, tag, metro)"}},
 		"founders by the EIP": {"eip: true", []string{
-			"12:5: spec.discovery: eip finds a cluster that has already formed; founding servers cannot find each other with it (add another method, such as - subnet: private)",
+			"12:5: spec.discovery: eip only discovers an existing cluster; founding servers cannot use it to find each other (add another method, such as - subnet: private)",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,9 +78,9 @@ func TestToken(t *testing.T) {
 		parse func(string, []byte) (Cluster, []Problem)
 		want  []string
 	}{
-		"operator's": {api + "apiToken: hunter2\n", Parse, []string{"apiToken does not belong in the cluster file, which people share"}},
+		"operator's": {api + "apiToken: hunter2\n", Parse, []string{"apiToken must not be set in the cluster file, which is meant to be shared"}},
 		"missing":    {api + secret, ParseServer, []string{"apiToken is missing"}},
-		"blank":      {api + secret + "apiToken: hunter 2\n", ParseServer, []string{"apiToken the token contains spaces or characters that are invalid in an HTTP header; expected the single word that the API issued"}},
+		"blank":      {api + secret + "apiToken: hunter 2\n", ParseServer, []string{"apiToken the token contains spaces or characters that are invalid in an HTTP header; expected only the token issued by the API"}},
 		"server's":   {api + secret + "apiToken: hunter2\n", ParseServer, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestReport(t *testing.T) {
 		t.Errorf("without user_state: %v", problems)
 	}
 	_, problems := parse("{webhook: 'ftp://hooks/SECRET'}")
-	if diff := cmp.Diff([]string{"11:21: spec.report.webhook: is not an http or https URL with a host (for example https://hooks.example.net/muster)"}, problems); diff != "" {
+	if diff := cmp.Diff([]string{"11:21: spec.report.webhook: must be an http or https URL with a host (for example https://hooks.example.net/muster)"}, problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
 	}
 }

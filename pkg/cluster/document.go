@@ -32,13 +32,13 @@ var yaml12 = regexp.MustCompile(`(?m)^%YAML 1\.2`)
 // is none.
 func (d *decoder) document(data []byte, kind string) *yaml.Node {
 	if len(data) > MaxBytes {
-		d.add(SeverityError, place{1, 1}, "", "is this a cluster file? `userdata init NAME` writes one of 3 KB", fmt.Sprintf("the file has more than %d bytes", MaxBytes))
+		d.add(SeverityError, place{1, 1}, "", "check that this is a cluster file; `userdata init NAME` creates one of about 5 KB", fmt.Sprintf("the file exceeds the limit of %d bytes", MaxBytes))
 		return nil
 	}
 	if at := bytes.IndexByte(data, 0); at >= 0 {
 		line := bytes.Count(data[:at], []byte("\n")) + 1
 		col := utf8.RuneCount(data[bytes.LastIndexByte(data[:at], '\n')+1:at]) + 1
-		d.add(SeverityError, place{line, col}, "", "save it as plain text; archives and Word or Excel documents are not", "this is not text: it contains a zero byte")
+		d.add(SeverityError, place{line, col}, "", "save it as plain text; archives and Word or Excel documents are not supported", "not a text file: contains a NUL byte")
 		return nil
 	}
 	if bytes.HasPrefix(data, []byte(`{\rtf`)) {
@@ -46,7 +46,7 @@ func (d *decoder) document(data []byte, kind string) *yaml.Node {
 		return nil
 	}
 	if is := userData(data); is != "" {
-		d.add(SeverityError, place{1, 1}, "", "`userdata show` prints the cluster file", is)
+		d.add(SeverityError, place{1, 1}, "", "extract the cluster file with `userdata show`", is)
 		return nil
 	}
 	if json.Valid(data) {
@@ -57,7 +57,7 @@ func (d *decoder) document(data []byte, kind string) *yaml.Node {
 	dec := yaml.NewDecoder(bytes.NewReader(data))
 	var doc, second yaml.Node
 	if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
-		d.refuse(&yaml.Node{Line: 1, Column: 1}, "", "`userdata init NAME` writes a cluster file to start from", "the file is empty")
+		d.refuse(&yaml.Node{Line: 1, Column: 1}, "", "create a cluster file with `userdata init NAME`", "the file is empty")
 		return nil
 	} else if err != nil {
 		switch {
@@ -80,7 +80,7 @@ func (d *decoder) document(data []byte, kind string) *yaml.Node {
 		return nil
 	}
 	if err := dec.Decode(&second); err == nil {
-		d.add(SeverityError, place{second.Line, second.Column}, "", "keep one document: remove everything from this `---` on", "a second document begins here")
+		d.add(SeverityError, place{second.Line, second.Column}, "", "remove this `---` and everything after it", "multiple YAML documents are not supported")
 	} else if !errors.Is(err, io.EOF) {
 		d.syntax(data)
 	}
@@ -101,22 +101,22 @@ var documentNames = map[string]string{Kind: "cluster file", LockKind: "lock file
 
 // groups are the APIs of documents that people have beside a cluster file.
 var groups = []struct{ group, is string }{
-	{"kubeadm.k8s.io", "a configuration of kubeadm"},
-	{"kubelet.config.k8s.io", "a configuration of kubelet"},
-	{"kubeproxy.config.k8s.io", "a configuration of kube-proxy"},
-	{"cluster.x-k8s.io", "an object of Cluster API"},
+	{"kubeadm.k8s.io", "a kubeadm configuration"},
+	{"kubelet.config.k8s.io", "a kubelet configuration"},
+	{"kubeproxy.config.k8s.io", "a kube-proxy configuration"},
+	{"cluster.x-k8s.io", "a Cluster API object"},
 }
 
 // shapes are documents without an apiVersion, by keys of which they have all.
 var shapes = []struct{ keys, is string }{
-	{"ignition", "user-data for Ignition"},
+	{"ignition", "user-data in Ignition format"},
 	{"write_files", "a cloud-config"}, {"runcmd", "a cloud-config"}, {"packages", "a cloud-config"}, {"ssh_authorized_keys", "a cloud-config"}, {"users", "a cloud-config"},
-	{"instance-id", "a server's metadata"}, {"instance_id", "a server's metadata"}, {"hostname", "a server's metadata"}, {"local-hostname", "a server's metadata"}, {"uuid", "a server's metadata"},
-	{"links networks", "the network part of a server's metadata"},
-	{"ethernets", "a network configuration"}, {"network", "a network configuration or a server's metadata"},
-	{"machine cluster", "a machine configuration of Talos"},
-	{"services", "a compose file"},
-	{"all", "an inventory of Ansible"},
+	{"instance-id", "instance metadata"}, {"instance_id", "instance metadata"}, {"hostname", "instance metadata"}, {"local-hostname", "instance metadata"}, {"uuid", "instance metadata"},
+	{"links networks", "instance network metadata"},
+	{"ethernets", "a network configuration"}, {"network", "a network configuration or instance metadata"},
+	{"machine cluster", "a Talos machine configuration"},
+	{"services", "a Compose file"},
+	{"all", "an Ansible inventory"},
 }
 
 // ours is a line with a key of a cluster file or of a lock file, in a text that is no YAML.
@@ -134,9 +134,9 @@ func (d *decoder) isOther(root *yaml.Node, kind string) bool {
 // otherDocument says what a document is that is not of a kind, and what to do; "" for
 // one that is, or is meant to be.
 func otherDocument(root *yaml.Node, kind string) (is, hint string) {
-	hint = "`userdata init NAME` writes a cluster file; pass it with -f"
+	hint = "create a cluster file with `userdata init NAME` and pass it with -f"
 	if kind == LockKind {
-		hint = "`userdata lock` writes it"
+		hint = "create it with `userdata lock`"
 	}
 	switch {
 	case root.Kind == yaml.SequenceNode:
@@ -169,18 +169,18 @@ func otherDocument(root *yaml.Node, kind string) (is, hint string) {
 		group, _, _ := strings.Cut(api, "/")
 		for _, g := range groups {
 			if group == g.group || strings.HasSuffix(group, "."+g.group) {
-				return g.is + " (" + strings.TrimSpace(its+" of "+api) + ")", hint
+				return g.is + " (" + strings.TrimSpace(its+" in "+api) + ")", hint
 			}
 		}
 		if its != "" && its != Kind || strings.Contains(api, ".") {
-			return fmt.Sprintf("a document of another program (%s of %s)", or(its, "kind"), api), hint
+			return fmt.Sprintf("a manifest for another tool (%s in %s)", or(its, "kind"), api), hint
 		}
 		return "", ""
 	case its != "" && nearest(its, []string{Kind, LockKind}) == "":
-		return "a document of another program (" + its + ")", hint
+		return "a manifest for another tool (" + its + ")", hint
 	}
 	if is = shapeOf(values); strings.HasPrefix(is, "user-data") {
-		hint = "`userdata show` prints the cluster file, if it has one"
+		hint = "if it contains a cluster file, extract it with `userdata show`"
 	}
 	return is, hint
 }

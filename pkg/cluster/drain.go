@@ -54,7 +54,7 @@ func (v *validator) drain(d Drain) {
 	inRange := func(key string, value time.Duration, standard string) {
 		at := "spec.upkeep.drain." + key
 		if _, given := v.values[at]; given && v.fine(at) && (value < time.Minute || value > 168*time.Hour) {
-			v.errorf(at, "1m to 168h, the default is "+standard, "%s is out of range", value)
+			v.errorf(at, "must be between 1m and 168h; the default is "+standard, "%s is out of range", value)
 		}
 	}
 	inRange("timeout", d.Timeout, "30m")

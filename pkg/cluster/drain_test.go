@@ -10,8 +10,8 @@ import (
 
 func TestDrainIsChecked(t *testing.T) {
 	for text, want := range map[string]string{
-		`timeout: 0s`:       `spec.upkeep.drain.timeout: 0s is out of range (1m to 168h, the default is 30m)`,
-		`retryAfter: 200h`:  `spec.upkeep.drain.retryAfter: 200h0m0s is out of range (1m to 168h, the default is 1h)`,
+		`timeout: 0s`:       `spec.upkeep.drain.timeout: 0s is out of range (must be between 1m and 168h; the default is 30m)`,
+		`retryAfter: 200h`:  `spec.upkeep.drain.retryAfter: 200h0m0s is out of range (must be between 1m and 168h; the default is 1h)`,
 		`onTimeout: force`:  `allowed: retry, wait, proceed`,
 		`emptyDir: keep`:    `allowed: evict, protect`,
 		`unmanaged: delete`: `allowed: evict, protect`,

@@ -82,12 +82,12 @@ func (v *validator) nodes(at string, list []string) int {
 	for i, hostname := range list {
 		node := nodeName(hostname)
 		if _, err := netip.ParseAddr(node); err == nil {
-			v.warnf(index(at, i), "write the server's hostname", "%s is an address, but servers are selected by hostname", node)
+			v.warnf(index(at, i), "use the server's hostname", "%s is an IP address, but servers are selected by hostname", node)
 		}
 		if err := name.CheckNode(node); err == nil || !v.fine(index(at, i)) {
 			nodes[node] = true
 		} else {
-			v.warnf(index(at, i), "write the server's node name", "%q selects no server, as it %v", abbreviate(hostname), err)
+			v.warnf(index(at, i), "use the server's node name", "%q matches no server: it %v", abbreviate(hostname), err)
 		}
 	}
 	return len(nodes)
@@ -119,6 +119,6 @@ func (v *validator) enough(servers []StaticServer) {
 		}
 	}
 	if n < k && v.fine("spec.servers.controlPlanes", at, "spec.static") && !v.formed {
-		v.errorf(at, "select more of spec.static, or lower controlPlanes", "selects %s in spec.static, but controlPlanes is %d", count(n, "server"), k)
+		v.errorf(at, "select more servers from spec.static, or lower controlPlanes", "selects %s in spec.static, but controlPlanes is %d", count(n, "server"), k)
 	}
 }

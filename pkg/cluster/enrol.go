@@ -28,17 +28,17 @@ func (v *validator) enrol() {
 	e := v.Spec.Servers.Enrol
 	for i, h := range e.Hardware {
 		if !isHex(h, 32) && !IsCAHash(h) {
-			v.errorf(index(at+".hardware", i), "on the server, `bootstrap tpm` prints its key, and `bootstrap status -o json` its ID as hw",
+			v.errorf(index(at+".hardware", i), "on the server, run `bootstrap tpm` for the key, or see hw in `bootstrap status -o json` for the ID",
 				"%q is neither an endorsement key (sha256: and 64 hex digits) nor a hardware ID (32 hex digits)", abbreviate(h))
 		}
 	}
 	v.distinct(at+".hardware", e.Hardware)
 	for i, key := range e.Inviters {
 		if b, err := base64.StdEncoding.Strict().DecodeString(key); err != nil || len(b) != 32 { // not shown: it may be a secret
-			v.errorf(index(at+".inviters", i), "`userdata inviter` prints it", "is not a public key: 32 bytes in base64")
+			v.errorf(index(at+".inviters", i), "print the key with `userdata inviter`", "is not a valid public key: must be 32 bytes in base64")
 		}
 	}
 	if e.By != EnrolKnown && len(e.Hardware) > 0 && v.fine(at+".by") {
-		v.warnf(at+".hardware", "add by: known", "keeps nobody out: whoever has the user-data can join")
+		v.warnf(at+".hardware", "add by: known", "has no effect while the join policy is open: anyone with the user-data can join")
 	}
 }

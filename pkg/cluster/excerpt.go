@@ -67,7 +67,7 @@ func excerpt(line []rune, number, col, endCol int) string {
 		case i > from && i < to:
 			mark.WriteByte('~')
 		case i < from && r == '\t':
-			mark.WriteByte('\t') // as wide as the one above, whatever that is
+			mark.WriteByte('\t') // as wide as the previous line, whatever that is
 		case i < from:
 			mark.WriteByte(' ')
 		}

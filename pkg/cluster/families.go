@@ -75,7 +75,7 @@ func (v *validator) reachable() {
 		for j, a := range d.Static {
 			p := fmt.Sprintf("spec.discovery[%d].static[%d]", i, j)
 			if a.IsValid() && isUnicast(a) && familyOf(a) != families[0] && v.fine(p) {
-				v.errorf(p, v.otherFamily(familyOf(a)), "%s is IPv%d, but servers listen at their private IPv%d addresses, because serviceSubnets begin with %s", a, familyOf(a), families[0], first)
+				v.errorf(p, v.otherFamily(familyOf(a)), "%s is IPv%d, but servers listen on their private IPv%d addresses because the first range in serviceSubnets is %s", a, familyOf(a), families[0], first)
 			}
 		}
 	}
@@ -92,12 +92,12 @@ func (v *validator) reachable() {
 func (v *validator) otherFamily(have int) string {
 	k := v.Spec.Kubernetes
 	if len(k.Families()) == 2 {
-		return fmt.Sprintf("list the servers' private IPv%d addresses, or begin podSubnets and serviceSubnets with their IPv%d range", 10-have, have)
+		return fmt.Sprintf("list the servers' private IPv%d addresses, or put the IPv%d range first in podSubnets and serviceSubnets", 10-have, have)
 	}
 	if have == 6 {
-		return "for IPv6-only servers write podSubnets: [fd01::/64] and serviceSubnets: [fd98::/108], or ranges of your own"
+		return "for IPv6-only servers, set podSubnets: [fd01::/64] and serviceSubnets: [fd98::/108], or use your own ranges"
 	}
-	return "for IPv4-only servers leave out podSubnets and serviceSubnets, or write IPv4 ranges"
+	return "for IPv4-only servers, omit podSubnets and serviceSubnets, or use IPv4 ranges"
 }
 
 // serverFamilies checks one described server.
@@ -112,14 +112,14 @@ func (v *validator) serverFamilies(path string, s StaticServer, families []int) 
 	}
 	ranges := v.Spec.Kubernetes.ServiceSubnets
 	if !private[families[0]] && (private[4] || private[6]) {
-		v.errorf(path, "add one, or: "+v.otherFamily(10-families[0]), "server %s has no private IPv%d address, but serviceSubnets begin with %s", cmp.Or(s.Hostname, s.ID), families[0], ranges[0])
+		v.errorf(path, "add one; alternatively, "+v.otherFamily(10-families[0]), "server %s has no private IPv%d address, but the first range in serviceSubnets is %s", cmp.Or(s.Hostname, s.ID), families[0], ranges[0])
 		return
 	}
 	if len(families) > 1 && !any[families[1]] {
-		v.errorf(path, "add one, or remove "+ranges[1].String()+" and the pod range of the same family", "server %s has no IPv%d address, but serviceSubnets have %s", cmp.Or(s.Hostname, s.ID), families[1], ranges[1])
+		v.errorf(path, "add one, or remove "+ranges[1].String()+" and the pod range of the same family", "server %s has no IPv%d address, but serviceSubnets includes %s", cmp.Or(s.Hostname, s.ID), families[1], ranges[1])
 	}
 	if a, ok := v.Spec.Kubernetes.Endpoint.Addr(); ok && !any[familyOf(a)] {
-		v.errorf("spec.kubernetes.endpoint", fmt.Sprintf("use an IPv%d address, or give every server an IPv%d one", 10-familyOf(a), familyOf(a)), "server %s has no IPv%d address, so it cannot reach %s", cmp.Or(s.Hostname, s.ID), familyOf(a), a)
+		v.errorf("spec.kubernetes.endpoint", fmt.Sprintf("use an IPv%d address, or assign an IPv%d address to every server", 10-familyOf(a), familyOf(a)), "server %s has no IPv%d address, so it cannot reach %s", cmp.Or(s.Hostname, s.ID), familyOf(a), a)
 	}
 }
 

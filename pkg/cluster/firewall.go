@@ -76,7 +76,7 @@ func (v *validator) firewall() {
 	if f.Mode == FirewallOff {
 		for key, n := range map[string]int{".allow": len(f.Allow), ".apiServerFrom": len(f.APIServerFrom), ".trusted": len(f.Trusted), ".metadata": len(f.Metadata)} {
 			if n > 0 {
-				v.errorf(at+key, "remove it, or write mode: on", "is used only while the firewall is on or auto, and it is off")
+				v.errorf(at+key, "remove it, or set mode: on", "cannot be set when the firewall mode is off")
 			}
 		}
 		return
@@ -84,7 +84,7 @@ func (v *validator) firewall() {
 	v.sources(at+".trusted", f.Trusted)
 	for i, p := range f.Trusted {
 		if p.IsValid() && p.Bits() == 0 {
-			v.errorf(index(at+".trusted", i), "write mode: off, or name the ranges of your servers", "%s matches every address: the firewall would protect nothing", p)
+			v.errorf(index(at+".trusted", i), "set mode: off, or list your servers' ranges", "%s matches every address, which effectively disables the firewall", p)
 		}
 	}
 	v.sources(at+".apiServerFrom", f.APIServerFrom)
@@ -100,7 +100,7 @@ func (v *validator) firewall() {
 func (v *validator) sources(path string, list []netip.Prefix) {
 	for i, p := range list {
 		if p.IsValid() && p != p.Masked() {
-			v.errorf(index(path, i), "write "+p.Masked().String()+", or "+single(p.Addr()).String()+" for the one address", "%s has host bits set", p)
+			v.errorf(index(path, i), "use "+p.Masked().String()+", or "+single(p.Addr()).String()+" for a single address", "%s has host bits set", p)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func (v *validator) opening(path string, o Opening) {
 		return
 	}
 	if o.Through != 0 && o.Through < o.Port {
-		v.errorf(path+".through", "write the last port of the range", "%d is lower than the first port, %d", o.Through, o.Port)
+		v.errorf(path+".through", "use the last port of the range", "%d is lower than the first port, %d", o.Through, o.Port)
 		return
 	}
 	guarded := append(v.Spec.Ports.GuardedPorts(), NodePorts)
@@ -124,5 +124,5 @@ func (v *validator) opening(path string, o Opening) {
 	if next > int(o.Last()) {
 		return
 	}
-	v.errorf(path+".port", "the protected ports are 6443, 10250, 2379 to 2381, those of spec.ports, and 30000 to 32767", "port %d is not protected by the firewall, so it needs no rule", next)
+	v.errorf(path+".port", "the protected ports are 6443, 10250, 2379 to 2381, the ports in spec.ports, and 30000 to 32767", "port %d is not protected by the firewall, so it needs no rule", next)
 }

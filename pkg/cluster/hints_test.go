@@ -20,6 +20,14 @@ func TestHintsPass(t *testing.T) {
 	}
 }
 
+func TestHintForBareStaticAddress(t *testing.T) {
+	text := strings.Replace(staticFile, "{address: 10.99.14.9/31, gateway: 10.99.14.8}", "10.99.14.9", 1)
+	_, problems := Parse("c.yaml", []byte(text))
+	if want := "(use {address: 10.99.14.9/24})"; !strings.Contains(fmt.Sprint(problems), want) {
+		t.Errorf("got %v, want the hint %s", problems, want)
+	}
+}
+
 // hintsPass follows the hints about a text. What a hint says in words alone stands in
 // followed.
 func hintsPass(t *testing.T, name, text string) {
@@ -80,17 +88,17 @@ func follow(text string, errs []Problem) string {
 }
 
 var (
-	said    = regexp.MustCompile("(?:write|such as|for example|allowed:|did you mean|take|use|add|set|or|,|:) +(?:it as a list: )?")
+	said    = regexp.MustCompile("(?:such as|for example|allowed:|did you mean|take|use|add|set|or|,|:) +")
 	ends    = regexp.MustCompile(`, or |; |, which|\? |\?$|, in quotes| is | for | or |, |$`)
 	length  = regexp.MustCompile(`^a /([0-9]+)$`)
 	instead = regexp.MustCompile(`^set ([a-zA-Z.]+) to a range .* such as (.+)$`)
 	pair    = regexp.MustCompile(`^([A-Za-z0-9.]+): (.+)$`)
 )
 
-// understood are the ways to understand a hint: what it has behind write, for example and their
+// understood are the ways to understand a hint: what it has behind use, for example and their
 // like, as a value, as the name of the key, or as a key with its value somewhere.
 func understood(p Problem) (all []func(*yaml.Node) bool) {
-	if regexp.MustCompile("^(remove|keep one|leave it out)|remove it|remove the key").MatchString(p.Hint) {
+	if regexp.MustCompile("^(remove|keep one)|remove it|remove the key").MatchString(p.Hint) {
 		all = append(all, func(root *yaml.Node) bool { return put(root, p.Path, nil) })
 	}
 	if m := instead.FindStringSubmatch(p.Hint); m != nil {

@@ -87,7 +87,7 @@ func (a Addon) ImagesIn(manifests string) (images []LockedImage) {
 func (v *validator) lockedImages(images []LockedImage) {
 	for n, i := range images {
 		if i.SHA256 != "" && !isHex(i.SHA256, 64) {
-			v.errorf(index("images", n)+".sha256", "remove this block and run `userdata lock`", "%q is not a sha256: 64 lower-case hex digits", abbreviate(i.SHA256))
+			v.errorf(index("images", n)+".sha256", "remove this block and run `userdata lock`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(i.SHA256))
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (v *validator) hasImages(lock *Lock) {
 	}
 	for _, want := range append(v.Spec.NamedImages(), v.Spec.Kubernetes.APIServerImage()) {
 		if !slices.ContainsFunc(lock.Images, func(i LockedImage) bool { return i.Name == want.Name }) {
-			v.errorf("spec.artifacts", "run `userdata lock` and review what it changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), want.For)
+			v.errorf("spec.artifacts", "run `userdata lock` and review the changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), want.For)
 		}
 	}
 }

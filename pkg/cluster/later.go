@@ -102,7 +102,7 @@ func marshalFor(readers []agentRelease, c Cluster) ([]byte, error) {
 		return nil, err
 	}
 	if data, err = markLater(readers, data); err != nil {
-		return nil, fmt.Errorf("writing the spec of %s: %w", c.Metadata.Name, err)
+		return nil, fmt.Errorf("encoding the spec of %s: %w", c.Metadata.Name, err)
 	}
 	return data, nil
 }
@@ -111,7 +111,7 @@ func marshalFor(readers []agentRelease, c Cluster) ([]byte, error) {
 func markLater(readers []agentRelease, data []byte) ([]byte, error) {
 	var document yaml.Node
 	if err := yaml.Unmarshal(data, &document); err != nil || len(document.Content) == 0 {
-		return nil, fmt.Errorf("reading it back: %w", err)
+		return nil, fmt.Errorf("parsing the encoded spec: %w", err)
 	}
 	root, lines := document.Content[0], bytes.SplitAfter(data, []byte("\n"))
 	marks := make([]string, len(lines))

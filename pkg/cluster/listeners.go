@@ -42,7 +42,7 @@ func (s Spec) Listeners() []Listener {
 	if name, port := s.Network.PodNetwork, s.Network.TunnelPort(); port != 0 {
 		health := map[string]uint16{PodNetworkFlannel: FlannelHealthPort, PodNetworkCalico: calicoHealthPort}[name]
 		all = append(all,
-			Listener{PortRange{port, port}, "udp", AtEvery, name, "packets between pods (VXLAN)", false, !slices.Contains(s.Kubernetes.Families(), 6)},
+			Listener{PortRange{port, port}, "udp", AtEvery, name, "pod traffic (VXLAN)", false, !slices.Contains(s.Kubernetes.Families(), 6)},
 			Listener{PortRange{health, health}, "tcp", AtLoopback, name, "health", false, false})
 	}
 	return byPort(all)
@@ -58,13 +58,13 @@ func byPort(list []Listener) []Listener {
 func (p Ports) Listeners() []Listener {
 	one := func(port uint16) PortRange { return PortRange{port, port} }
 	all := []Listener{
-		{one(p.Gossip), "tcp", AtPrivate, "muster", "gossip: who is there", false, true},
-		{one(p.Gossip), "udp", AtPrivate, "muster", "gossip: who is there", false, true},
-		{one(p.Agents), "tcp", AtPrivate, "muster", "agents among themselves, mutual TLS", false, true},
-		{one(p.Enrolment), "tcp", AtPrivate, "muster", "certificates for servers", false, true},
-		{one(p.Directory), "tcp", AtPrivate, "muster-directory", "the database of members, mutual TLS", true, true},
+		{one(p.Gossip), "tcp", AtPrivate, "muster", "gossip: peer discovery", false, true},
+		{one(p.Gossip), "udp", AtPrivate, "muster", "gossip: peer discovery", false, true},
+		{one(p.Agents), "tcp", AtPrivate, "muster", "agent-to-agent traffic, mutual TLS", false, true},
+		{one(p.Enrolment), "tcp", AtPrivate, "muster", "certificate enrolment", false, true},
+		{one(p.Directory), "tcp", AtPrivate, "muster-directory", "membership database, mutual TLS", true, true},
 		// 2381, its metrics, on loopback only.
-		{PortRange{2379, 2381}, "tcp", AtPrivate, "etcd", "API servers and other members", true, true},
+		{PortRange{2379, 2381}, "tcp", AtPrivate, "etcd", "API servers and etcd peers", true, true},
 		// kube-apiserver takes one address or all; the Elastic IP must reach it.
 		{one(apiPort), "tcp", AtEvery, "kube-apiserver", "the Kubernetes API", true, true},
 		{one(10248), "tcp", AtLoopback, "kubelet", "health", false, false},
@@ -73,10 +73,10 @@ func (p Ports) Listeners() []Listener {
 		{one(10256), "tcp", AtLoopback, "kube-proxy", "health", false, false},
 		{one(10257), "tcp", AtLoopback, "kube-controller-manager", "health and metrics", true, false},
 		{one(10259), "tcp", AtLoopback, "kube-scheduler", "health and metrics", true, false},
-		{NodePorts, "tcp", AtEvery, "kube-proxy", "NodePorts, as Services ask for them (udp too)", false, true},
+		{NodePorts, "tcp", AtEvery, "kube-proxy", "NodePort Services (also udp)", false, true},
 	}
 	if p.Metrics != 0 {
-		all = append(all, Listener{one(p.Metrics), "tcp", AtPrivate, "muster", "metrics for Prometheus", false, true})
+		all = append(all, Listener{one(p.Metrics), "tcp", AtPrivate, "muster", "Prometheus metrics", false, true})
 	}
 	return byPort(all)
 }

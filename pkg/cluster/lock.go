@@ -107,16 +107,16 @@ func (v *validator) pin(at string, p Pin) {
 		if p.Name != AgentArtifact { // curl and wget fetch that one
 			v.artifactURL(index(at+".urls", j), u, remedy)
 		} else if !agentURL.MatchString(u) {
-			v.errorf(index(at+".urls", j), remedy, "%q is not a URL", abbreviate(u))
+			v.errorf(index(at+".urls", j), remedy, "%q is not a valid URL", abbreviate(u))
 		}
 	}
 	for _, arch := range architectures {
 		digest := p.For(arch)
 		if digest.SHA256 != "" && !isHex(digest.SHA256, 64) {
-			v.errorf(at+"."+arch+".sha256", remedy, "%q is not a sha256: 64 lower-case hex digits", abbreviate(digest.SHA256))
+			v.errorf(at+"."+arch+".sha256", remedy, "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(digest.SHA256))
 		}
 		if digest.SHA256 != "" && digest.Size < 1 {
-			v.errorf(at+"."+arch+".size", remedy, "%d bytes cannot be the size of an artifact", digest.Size)
+			v.errorf(at+"."+arch+".size", remedy, "invalid artifact size %d: must be at least 1 byte", digest.Size)
 		}
 	}
 	if p.AMD64.SHA256 == "" && p.ARM64.SHA256 == "" && p.Name != "" {
@@ -141,7 +141,7 @@ func (a AgentSource) FetchEnv() string {
 }
 
 // noLock is what is wrong when a cluster file asks for what only a lock can give.
-const noLock = "there is no lock file beside the cluster file, so nothing is pinned"
+const noLock = "no lock file found next to the cluster file, so artifacts are not pinned"
 
 // apply gives the cluster the pins of a lock.
 func (v *validator) apply(lock *Lock) {
@@ -157,22 +157,22 @@ func (v *validator) apply(lock *Lock) {
 		stale := ""
 		switch {
 		case !ok:
-			stale = "has no digest of " + want.Name
+			stale = "has no digest for " + want.Name
 		case pin.Version != want.Version:
 			stale = fmt.Sprintf("pins %s %s, expected %s", pin.Name, or(pin.Version, "without a version"), or(want.Version, "none"))
 		case !slices.Equal(pin.URLs, want.URLs):
-			stale = fmt.Sprintf("has %s from %s, expected %s", pin.Name, strings.Join(pin.URLs, " "), strings.Join(want.URLs, " "))
+			stale = fmt.Sprintf("pins %s from %s, expected %s", pin.Name, strings.Join(pin.URLs, " "), strings.Join(want.URLs, " "))
 		}
 		for _, arch := range v.Spec.Architectures() {
 			if stale == "" && pin.For(arch).SHA256 == "" {
-				stale = fmt.Sprintf("has no digest of %s for %s", pin.Name, arch)
+				stale = fmt.Sprintf("has no digest for %s on %s", pin.Name, arch)
 			}
 		}
 		if stale == "" {
 			v.take(pin)
 			continue
 		}
-		v.errorf(placeOf(want.Name), "run `userdata lock` and review what it changes", "the lock file %s", stale)
+		v.errorf(placeOf(want.Name), "run `userdata lock` and review the changes", "the lock file %s", stale)
 		if want.Name == AgentArtifact {
 			v.broken["spec.agent.sha256"] = true // said already
 		}
@@ -191,7 +191,7 @@ func (v *validator) take(pin Pin) {
 	for _, arch := range architectures {
 		own, sum := a.SHA256[arch], pin.For(arch).SHA256
 		if own != "" && sum != "" && own != sum {
-			v.errorf("spec.agent.sha256."+arch, "keep one of the two pins: remove sha256 here", "the lock file pins %s", sum)
+			v.errorf("spec.agent.sha256."+arch, "remove sha256 from the cluster file to use the lock file's pin", "the lock file pins %s", sum)
 		}
 		if sum = or(own, sum); sum != "" {
 			sums[arch] = sum
@@ -218,7 +218,7 @@ func placeOf(name string) string {
 func (v *validator) locked(server, given bool) {
 	_, present := v.values["lock"]
 	if present && !server {
-		v.errorf("lock", "remove it here: `userdata lock` writes it to its own file, and `userdata render` adds it", "does not belong in the cluster file")
+		v.errorf("lock", "remove it; `userdata lock` writes it to the lock file, and `userdata render` adds it", "must not be set in the cluster file")
 	} else if server {
 		v.pins("lock", v.Lock)
 	}
@@ -236,7 +236,7 @@ func (l Lock) Marshal() ([]byte, error) {
 	l.Artifacts = slices.SortedFunc(slices.Values(l.Artifacts), func(a, b Pin) int { return strings.Compare(a.Name, b.Name) })
 	body, err := marshal(reflect.ValueOf(l))
 	if err != nil {
-		return nil, fmt.Errorf("writing the lock file: %w", err)
+		return nil, fmt.Errorf("encoding the lock file: %w", err)
 	}
 	return append([]byte(lockHeader), body...), nil
 }

@@ -86,19 +86,19 @@ func TestLockProblems(t *testing.T) {
 		{"fine", full, func(*Lock) {}, nil},
 		{"fine without artifacts", good, func(*Lock) {}, nil},
 		{"missing", full, func(l *Lock) { l.Artifacts = l.Artifacts[:len(l.Artifacts)-1] }, []string{
-			"15:5: spec.artifacts: the lock file has no digest of runc (run `userdata lock` and review what it changes)",
+			"15:5: spec.artifacts: the lock file has no digest for runc (run `userdata lock` and review the changes)",
 		}},
 		{"other version", full, func(l *Lock) { l.Artifacts[5].Version = "v1.36.2" }, []string{
-			"19:14: spec.kubernetes.version: the lock file pins kubeadm v1.36.2, expected v1.36.3 (run `userdata lock` and review what it changes)",
+			"19:14: spec.kubernetes.version: the lock file pins kubeadm v1.36.2, expected v1.36.3 (run `userdata lock` and review the changes)",
 		}},
 		{"other place", full, func(l *Lock) { l.Artifacts[0].URLs = []string{"http://10.0.0.6/b"} }, []string{
-			"13:10: spec.agent: the lock file has agent from http://10.0.0.6/b, expected http://10.0.0.5/bootstrap_linux_ARCH (run `userdata lock` and review what it changes)",
+			"13:10: spec.agent: the lock file pins agent from http://10.0.0.6/b, expected http://10.0.0.5/bootstrap_linux_ARCH (run `userdata lock` and review the changes)",
 		}},
 		{"architecture", full, func(l *Lock) { l.Artifacts[2].ARM64 = Digest{} }, []string{
-			"15:5: spec.artifacts: the lock file has no digest of containerd for arm64 (run `userdata lock` and review what it changes)",
+			"15:5: spec.artifacts: the lock file has no digest for containerd on arm64 (run `userdata lock` and review the changes)",
 		}},
 		{"two pins of the agent", strings.Replace(full, "_ARCH\"]}", "_ARCH\"], sha256: {amd64: "+strings.Repeat("a", 64)+"}}", 1), func(*Lock) {}, []string{
-			"13:75: spec.agent.sha256.amd64: the lock file pins " + sum + " (keep one of the two pins: remove sha256 here)",
+			"13:75: spec.agent.sha256.amd64: the lock file pins " + sum + " (remove sha256 from the cluster file to use the lock file's pin)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -127,20 +127,20 @@ func TestLockFileProblems(t *testing.T) {
 			`6:3: artifacts[0].amd64.sha256: is missing (for example sha256: "9f86…", made by userdata lock)`,
 		}},
 		{"short digest", head + "- name: runc\n  urls: [http://m/runc]\n  amd64: {sha256: e3b0, size: 0}\n", []string{
-			"6:19: artifacts[0].amd64.sha256: \"e3b0\" is not a sha256: 64 lower-case hex digits (remove this block and run `userdata lock`)",
-			"6:31: artifacts[0].amd64.size: 0 bytes cannot be the size of an artifact (remove this block and run `userdata lock`)",
+			"6:19: artifacts[0].amd64.sha256: \"e3b0\" is not a valid sha256: must be 64 lower-case hex digits (remove this block and run `userdata lock`)",
+			"6:31: artifacts[0].amd64.size: invalid artifact size 0: must be at least 1 byte (remove this block and run `userdata lock`)",
 		}},
 		{"twice", head + "- name: runc\n  urls: [http://m/r]\n  amd64: {sha256: " + sum + ", size: 1}\n- name: runc\n  urls: [http://m/r]\n  amd64: {sha256: " + sum + ", size: 1}\n", []string{
 			"7:9: artifacts[1].name: runc is pinned twice (keep one of them and run `userdata lock`)",
 		}},
 		{"a merge left open", head + "<<<<<<< ours\n- name: runc\n", []string{
-			"4:1: this is not YAML: could not find expected ':' (check the indentation, quotes and colons of this line and the one above)",
+			"4:1: invalid YAML: could not find expected ':' (check the indentation, quotes and colons of this line and the previous line)",
 		}},
 		{"another kind", strings.Replace(head, "Lock\nartifacts:", "Cluster\nartifacts: []", 1), []string{
-			"1:1: this is a cluster file, not a lock file (`userdata lock` writes it)",
+			"1:1: this is a cluster file, not a lock file (create it with `userdata lock`)",
 		}},
 		{"a URL with a password", head + "- name: runc\n  urls: [http://u:p@m/r]\n  amd64: {sha256: " + sum + ", size: 1}\n", []string{
-			"5:10: artifacts[0].urls[0]: contains a user name or a password, and user-data is not secret (serve it without a password: the sha256 protects it)",
+			"5:10: artifacts[0].urls[0]: must not contain credentials, because user-data is not confidential (serve the file without authentication; its sha256 is verified)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 func Marshal(c Cluster) ([]byte, error) {
 	data, err := marshal(reflect.ValueOf(c))
 	if err != nil {
-		return nil, fmt.Errorf("writing the cluster file of %s: %w", c.Metadata.Name, err)
+		return nil, fmt.Errorf("encoding the cluster file of %s: %w", c.Metadata.Name, err)
 	}
 	return data, nil
 }

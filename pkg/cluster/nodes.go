@@ -72,7 +72,7 @@ func (v *validator) nodeRules() {
 		p := index(at, i)
 		v.nodeMatch(p+".match", r.Match)
 		if len(r.Labels) == 0 && len(r.Taints) == 0 && v.fine(p, p+".labels", p+".taints") {
-			v.errorf(p, "add labels: {rack: \"7\"}, or taints: [{key: gpu, effect: NoSchedule}]", "sets no label and no taint")
+			v.errorf(p, "add labels: {rack: \"7\"}, or taints: [{key: gpu, effect: NoSchedule}]", "must set at least one label or taint")
 		}
 		for _, key := range sortedKeys(r.Labels) {
 			v.nodeLabel(p+".labels."+key, key, r.Labels[key])
@@ -80,10 +80,10 @@ func (v *validator) nodeRules() {
 		for j, t := range r.Taints {
 			v.nodeTaint(index(p+".taints", j), t)
 			if r.Match.All && (t.Effect == "NoSchedule" || t.Effect == "NoExecute") {
-				v.warnf(index(p+".taints", j), "match some of the nodes", "keeps CoreDNS from every node: pods find no Service by its name")
+				v.warnf(index(p+".taints", j), "match only a subset of the nodes", "prevents CoreDNS from running on any node, so pods cannot resolve Service names")
 			}
 			if slices.ContainsFunc(r.Taints[:j], func(o NodeTaint) bool { return o.Key == t.Key && o.Effect == t.Effect && t.Key != "" }) {
-				v.errorf(index(p+".taints", j), "keep one of them", "a node has only one taint %s with the effect %s", abbreviate(t.Key), t.Effect)
+				v.errorf(index(p+".taints", j), "keep one of them", "duplicate taint %s with effect %s", abbreviate(t.Key), t.Effect)
 			}
 		}
 	}
@@ -96,11 +96,11 @@ func (v *validator) nodeMatch(at string, m NodeMatch) {
 	case m == NodeMatch{} && v.fine(at, at+".hostname", at+".tag", at+".role", at+".all"):
 		v.missing(at, example)
 	case m.All && m != NodeMatch{All: true}:
-		v.errorf(at+".all", "remove it, or the other keys", "matches every node, but other keys select some of them")
+		v.errorf(at+".all", "remove it, or remove the other keys", "cannot be combined with other match keys")
 	case badPattern != nil:
-		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q is not a pattern", abbreviate(m.Hostname))
+		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q is not a valid pattern", abbreviate(m.Hostname))
 	case letter != "":
-		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q selects no server: node names never contain %q", abbreviate(m.Hostname), letter)
+		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q matches no server: node names cannot contain %q", abbreviate(m.Hostname), letter)
 	}
 }
 
@@ -114,26 +114,26 @@ func (v *validator) nodeLabel(at, key, value string) {
 	v.nodeKey(at, key)
 	switch {
 	case slices.Contains(kubeletLabels, key):
-		v.errorf(at, "remove it", "is set by the kubelet, which would change it back")
+		v.errorf(at, "remove it", "is set by the kubelet, which would overwrite it")
 	case key == controlPlaneRole:
-		v.errorf(at, "remove it; spec.servers decides which servers become control planes", "marks the control planes, and is set by kubeadm")
+		v.errorf(at, "remove it; spec.servers determines which servers become control planes", "is reserved for control plane nodes and is set by kubeadm")
 	case value != "" && !nodeWord.MatchString(value):
-		v.errorf(at, wordHint, "%q is not a value of a label", abbreviate(value))
+		v.errorf(at, wordHint, "%q is not a valid label value", abbreviate(value))
 	}
 }
 
-const wordHint = "use at most 63 letters, digits, hyphens, underscores and dots, with a letter or digit at either end"
+const wordHint = "use at most 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit"
 
 func (v *validator) nodeTaint(at string, t NodeTaint) {
 	v.nodeKey(at+".key", t.Key)
 	prefix, _, _ := strings.Cut(t.Key, "/")
 	switch {
 	case t.Key == controlPlaneRole:
-		v.errorf(at+".key", "remove it; spec.servers.workloads decides whether control planes run ordinary pods", "is the taint of control planes")
+		v.errorf(at+".key", "remove it; spec.servers.workloads determines whether control planes run workloads", "is reserved for the control plane taint")
 	case prefix == "node.kubernetes.io" || prefix == "node.cloudprovider.kubernetes.io":
-		v.errorf(at+".key", "use a key of your own", "Kubernetes sets and removes %s itself", abbreviate(t.Key))
+		v.errorf(at+".key", "use a different key", "taint %s is managed by Kubernetes", abbreviate(t.Key))
 	case t.Value != "" && !nodeWord.MatchString(t.Value):
-		v.errorf(at+".value", wordHint, "%q is not a value of a taint", abbreviate(t.Value))
+		v.errorf(at+".value", wordHint, "%q is not a valid taint value", abbreviate(t.Value))
 	}
 }
 
@@ -148,10 +148,10 @@ func (v *validator) nodeKey(at, key string) {
 		wrong = wrong || prefixed && !label.MatchString(part)
 	}
 	if domain == "muster.dev" {
-		v.errorf(at, "use a domain of your own, or none", "muster keeps its own notes about a node under %s", domain)
+		v.errorf(at, "use a different prefix, or none", "the prefix %s is reserved for muster", domain)
 	}
 	if wrong {
-		v.errorf(at, "for example gpu or example.net/gpu", "%q is not a key: a name of at most 63 letters, digits, hyphens, underscores and dots, optionally after a domain and a slash", abbreviate(key))
+		v.errorf(at, "for example gpu or example.net/gpu", "%q is not a valid key: must be at most 63 letters, digits, hyphens, underscores and dots, with an optional DNS subdomain prefix and slash", abbreviate(key))
 	}
 }
 
@@ -160,7 +160,7 @@ func (v *validator) nodeKey(at, key string) {
 func fromCommandLine(t reflect.Type, text string) string {
 	name, value, valued := strings.Cut(strings.TrimLeft(text, "-"), "=")
 	if t == reflect.TypeFor[ExtraArg]() && valued && argument.MatchString(name) {
-		return fmt.Sprintf("write {name: %s, value: %q}", name, value)
+		return fmt.Sprintf("use {name: %s, value: %q}", name, value)
 	}
 	what, effect, found := strings.Cut(text, ":")
 	if t != reflect.TypeFor[NodeTaint]() || !found || strings.ContainsAny(text, "{},") {
@@ -169,5 +169,5 @@ func fromCommandLine(t reflect.Type, text string) string {
 	if name, value, valued = strings.Cut(what, "="); valued && value != "" {
 		name += ", value: " + value
 	}
-	return "write {key: " + name + ", effect: " + effect + "}"
+	return "use {key: " + name + ", effect: " + effect + "}"
 }

@@ -99,21 +99,21 @@ func (v *validator) podNetwork() {
 	if len(v.Spec.Network.Images()) == 0 {
 		return
 	}
-	const at, hint = "spec.network.podNetwork", "keep one of them: remove the add-on, or write podNetwork: none"
+	const at, hint = "spec.network.podNetwork", "keep one of them: remove the add-on, or set podNetwork: none"
 	if s := v.Spec.Network.BGP.Services; s == ServicesCalico && v.Spec.Network.PodNetwork == PodNetworkCalico {
-		v.errorf(at, "write services: builtin, or write none here and bring Calico yourself", "the Calico that muster installs speaks no BGP, and network.bgp.services is calico")
+		v.errorf(at, "set services: builtin, or set podNetwork: none and install Calico yourself", "muster installs Calico with BGP disabled, but network.bgp.services is calico")
 	} else if s == ServicesCalico || s == ServicesCilium {
-		v.warnf(at, "write none and bring it as the pod network, or write services: metallb", "network.bgp.services is %s, which announces Services only where it is the pod network, too", s)
+		v.warnf(at, "use none and install that pod network yourself, or set services: metallb", "network.bgp.services is %s, which announces Services only when it is also the pod network", s)
 	}
 	for i, a := range v.Spec.Addons {
 		p := index("spec.addons", i)
 		if a.Name == PodNetworkAddon {
-			v.errorf(p+".name", "give the add-on another name", "%s is what muster calls the pod network that it installs", a.Name)
+			v.errorf(p+".name", "rename the add-on", "%s is reserved for the pod network that muster installs", a.Name)
 			continue
 		}
 		for _, text := range append(manifestImage.FindAllString(a.Inline, -1), a.Name, path.Base(a.URL), path.Base(a.File)) {
 			if found := podNetworks.FindString(text); found != "" {
-				v.warnf(p, hint, "looks like a pod network (%s), and muster installs %s", found, v.Spec.Network.PodNetwork)
+				v.warnf(p, hint, "appears to be a pod network (%s), but muster already installs %s", found, v.Spec.Network.PodNetwork)
 				break
 			}
 		}

@@ -38,7 +38,7 @@ func TestPodNetwork(t *testing.T) {
 		"two, by its file":           {"podNetwork: flannel", `{name: a, file: /etc/kube-flannel.yaml}`, []string{"spec.addons[0] (flannel)"}},
 		"two, by its image":          {"podNetwork: flannel", `{name: a, inline: "` + strings.Replace(manifest, "IMAGE", "quay.io/calico/node", 1) + `"}`, []string{"spec.addons[0] (calico)"}},
 		"an image of something else": {"podNetwork: flannel", `{name: a, inline: "` + strings.Replace(manifest, "IMAGE", "quay.io/metallb/speaker", 1) + `"}`, nil},
-		"the name that muster uses":  {"podNetwork: flannel", `{name: pod-network, file: /etc/a.yaml}`, []string{"spec.addons[0].name pod-network is what muster calls"}},
+		"the name that muster uses":  {"podNetwork: flannel", `{name: pod-network, file: /etc/a.yaml}`, []string{"spec.addons[0].name pod-network is reserved for"}},
 		"Services by another's":      {"podNetwork: flannel, bgp: {services: cilium}, " + pools, "", []string{"spec.network.podNetwork is cilium, which announces"}},
 	} {
 		t.Run(name, func(t *testing.T) {

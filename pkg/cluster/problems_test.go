@@ -109,46 +109,46 @@ func problemRows() []problemRow {
 		}},
 		{"unknown key beside the right one", good, "expect: 5", "expect: 2\n    expct: 5", []string{
 			"10:5: spec.servers.expct: unknown key (did you mean expect?)",
-			"11:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; a cluster that has already formed grows with `bootstrap apply` and `userdata render --join`)",
+			"11:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"unknown key far from any", good, "platform: packet", "platform: packet\n  flavour: 3", []string{
-			"7:3: spec.flavour: unknown key (keys here: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
+			"7:3: spec.flavour: unknown key (valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"key of another place", good, "  discovery:", "  controlPlanes: 3\n  discovery:", []string{
-			"11:3: spec.controlPlanes: unknown key (it belongs at spec.servers.controlPlanes; keys here: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
+			"11:3: spec.controlPlanes: unknown key (move it to spec.servers.controlPlanes; valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"artefacts without a lock", full, "expect: 5", "expect: 6", []string{
-			"13:3: spec.agent.sha256: is missing (for example sha256: {amd64: …}; `sha256sum` of the file prints it. Without one a mirror could run anything as root on every server)",
-			"15:5: spec.artifacts: there is no lock file beside the cluster file, so nothing is pinned (run `userdata lock`)",
+			"13:3: spec.agent.sha256: is missing (for example sha256: {amd64: …}; compute it with `sha256sum`. Without a checksum, a mirror could run arbitrary code as root on every server)",
+			"15:5: spec.artifacts: no lock file found next to the cluster file, so artifacts are not pinned (run `userdata lock`)",
 		}},
 		{"artefacts", strings.Replace(full, "agent: {", "ports: {} # {", 1), "versions: {containerd: v2.3.5}", `versions: {runc: "1.4"}
     architectures: [amd64, riscv]`, []string{
-			"15:5: spec.artifacts: there is no lock file beside the cluster file, so nothing is pinned (run `userdata lock`)",
-			`16:22: spec.artifacts.versions.runc: "1.4" is not a release (for example v2.3.4)`,
-			`17:28: spec.artifacts.architectures[1]: "riscv" is not an architecture that the agent is built for (allowed: amd64, arm64)`,
+			"15:5: spec.artifacts: no lock file found next to the cluster file, so artifacts are not pinned (run `userdata lock`)",
+			`16:22: spec.artifacts.versions.runc: "1.4" is not a valid version (for example v2.3.4)`,
+			`17:28: spec.artifacts.architectures[1]: unsupported architecture "riscv" (allowed: amd64, arm64)`,
 		}},
 		{"mirrors and images", strings.Replace(full, "agent: {", "ports: {} # {", 1), `mirrors: ["http://10.0.0.5/mirror/", publishers]
     versions: {containerd: v2.3.5}
     images: [`, `mirrors: [publisher, publishers, publishers]
     images: [{name: A, urls: [http://m/a.tar, http://n/b.tar, ftp://m/a.tar]}, `, []string{
-			"15:5: spec.artifacts: there is no lock file beside the cluster file, so nothing is pinned (run `userdata lock`)",
-			`15:15: spec.artifacts.mirrors[0]: "publisher" is not an http, https or file URL (write publishers, or a base URL such as http://10.0.0.5/mirror)`,
+			"15:5: spec.artifacts: no lock file found next to the cluster file, so artifacts are not pinned (run `userdata lock`)",
+			`15:15: spec.artifacts.mirrors[0]: "publisher" is not a valid http, https or file URL (use publishers, or a base URL such as http://10.0.0.5/mirror)`,
 			`15:38: spec.artifacts.mirrors[2]: "publishers" is listed twice, first as element 1 (remove it)`,
-			`16:21: spec.artifacts.images[0].name: "A" is not a DNS label (use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp)`,
-			"16:47: spec.artifacts.images[0].urls[1]: names a different file than the first URL (give the file the name a.tar there)",
-			`16:63: spec.artifacts.images[0].urls[2]: "ftp://m/a.tar" is not an http, https or file URL (for example http://10.0.0.5/images-ARCH.tar)`,
+			`16:21: spec.artifacts.images[0].name: "A" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
+			"16:47: spec.artifacts.images[0].urls[1]: must have the same file name as the first URL (rename the file to a.tar)",
+			`16:63: spec.artifacts.images[0].urls[2]: "ftp://m/a.tar" is not a valid http, https or file URL (for example http://10.0.0.5/images-ARCH.tar)`,
 		}},
 		{"lock in the cluster file", good, "kind: Cluster\n", "kind: Cluster\nlock: []\n", []string{
-			"3:7: lock: does not belong in the cluster file (remove it here: `userdata lock` writes it to its own file, and `userdata render` adds it)",
+			"3:7: lock: must not be set in the cluster file (remove it; `userdata lock` writes it to the lock file, and `userdata render` adds it)",
 		}},
 		{"duplicate key", good, "    controlPlanes: 3", "    controlPlanes: 3\n    expect: 7", []string{
-			"11:5: spec.servers.expect: given twice, first in line 9 (keep one of them)",
+			"11:5: spec.servers.expect: duplicate key, first defined on line 9 (keep one of them)",
 		}},
 		{"second document", good, "on: control-planes}\n", "on: control-planes}\n---\napiVersion: muster/v1alpha1\n", []string{
-			"21:1: a second document begins here (keep one document: remove everything from this `---` on)",
+			"21:1: multiple YAML documents are not supported (remove this `---` and everything after it)",
 		}},
 		{"not YAML", good, "kind: Cluster", "kind: Cluster\n bad", []string{
-			`2:7: kind: "Cluster bad" is not allowed (allowed: Cluster)`,
+			`2:7: kind: unsupported value "Cluster bad" (allowed: Cluster)`,
 		}},
 		{"tab", good, "  id:", "\tid:", []string{
 			"5:1: the indentation contains a tab, which YAML does not allow (indent with spaces, two per level)",
@@ -158,273 +158,273 @@ func problemRows() []problemRow {
 			"4:1: spec.servers.expect: is missing (for example expect: 5)",
 		}},
 		{"wrong type, number as text", good, "expect: 5", `expect: "5"`, []string{
-			`9:13: spec.servers.expect: "5" is text, expected a whole number (remove the quotes)`,
+			`9:13: spec.servers.expect: "5" is a string, expected an integer (remove the quotes)`,
 		}},
 		{"wrong type, text as number", good, "controlPlanes: 3", "controlPlanes: three", []string{
-			`10:20: spec.servers.controlPlanes: "three" is not a whole number from 0 to 2147483647 (write it in digits)`,
+			`10:20: spec.servers.controlPlanes: "three" must be an integer between 0 and 2147483647 (use decimal digits)`,
 		}},
 		{"wrong type, mapping", good, "metadata: {name: k8s-bgp}", "metadata: k8s-bgp", []string{
-			`3:11: metadata: is "k8s-bgp", expected a mapping (write {name: k8s-bgp})`,
+			`3:11: metadata: expected a mapping, got "k8s-bgp" (use {name: k8s-bgp})`,
 		}},
 		{"a file in place of an add-on", good, "  network:", "  addons: [/usr/share/cni.yaml]\n  network:", []string{
-			`18:12: spec.addons[0]: is "/usr/share/cni.yaml", expected a mapping (write {name: cni, file: /usr/share/cni.yaml})`,
+			`18:12: spec.addons[0]: expected a mapping, got "/usr/share/cni.yaml" (use {name: cni, file: /usr/share/cni.yaml})`,
 		}},
 		{"a range in place of a pool", good, "  network:\n", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [147.75.40.8/29]}\n", []string{
-			`20:28: spec.network.loadBalancer.pools[0]: is "147.75.40.8/29", expected a mapping (write {name: public, addresses: [147.75.40.8/29]})`,
+			`20:28: spec.network.loadBalancer.pools[0]: expected a mapping, got "147.75.40.8/29" (use {name: public, addresses: [147.75.40.8/29]})`,
 		}},
 		{"plugins below a key of their own", good, "  network:", "  containerd: {extra: {plugins: {io.containerd.cri.v1.images: {snapshotter: native}}}}\n  network:", []string{
-			"18:33: warning: spec.containerd.extra.plugins: has no effect: containerd has no plugin plugins; plugin IDs begin with io.containerd. (write the ID of each plugin, such as io.containerd.cri.v1.runtime: {…})",
+			"18:33: warning: spec.containerd.extra.plugins: has no effect: unknown containerd plugin plugins; plugin IDs begin with io.containerd. (use plugin IDs as keys, such as io.containerd.cri.v1.runtime: {…})",
 		}},
 		{"wrong type, list", good, "podSubnets: [172.16.0.0/12]", "podSubnets: 172.16.0.0/12", []string{
-			`16:17: spec.kubernetes.podSubnets: is "172.16.0.0/12", expected a list (write it as a list: [172.16.0.0/12])`,
+			`16:17: spec.kubernetes.podSubnets: expected a list, got "172.16.0.0/12" (use a list: [172.16.0.0/12])`,
 		}},
 		{"wrong type, scalar", good, "version: v1.36.3", "version: [v1.36.3]", []string{
-			"14:14: spec.kubernetes.version: is a list, expected text (write one value after the key)",
+			"14:14: spec.kubernetes.version: expected a string, got a list (specify a single value)",
 		}},
 		{"no value", good, "version: v1.36.3", "version:", []string{
 			"14:13: spec.kubernetes.version: has no value (for example version: v1.36.3)",
 		}},
 		{"a number or a date where text is expected", good, "name: k8s-bgp", "name: 2026-12-18", nil},
 		{"name is a truth value", good, "name: k8s-bgp", "name: false", []string{
-			"3:18: metadata.name: false is a boolean, expected text; programs that read YAML 1.1 (Ansible, PyYAML, Ruby) turn yes, no, on and off into one (quote the word here and where that program reads it)",
+			"3:18: metadata.name: false is a boolean, expected a string; YAML 1.1 parsers (Ansible, PyYAML, Ruby) convert yes, no, on and off to booleans (quote the value; if this file is generated, also quote it in the source)",
 		}},
 		{"name is null", good, "name: k8s-bgp", "name: null", []string{
 			"3:18: metadata.name: has no value (for example name: k8s-bgp)",
 		}},
 		{"a domain that is null", good, "podSubnets:", "dnsDomain: null\n    podSubnets:", []string{
-			`16:16: spec.kubernetes.dnsDomain: null means no value in YAML (remove the key, or write "null" in quotes if that is the word)`,
+			`16:16: spec.kubernetes.dnsDomain: null is a null value in YAML (remove the key, or use "null" in quotes for the literal string)`,
 		}},
 		{"the key on, as PyYAML writes it", good, "on: control-planes", "true: control-planes", nil},
 		{"the key on, in JSON of PyYAML", good, "on: control-planes", `"true": control-planes`, nil},
 		{"yes and off", good, "  network:", "  report: {userState: off}\n  network:\n    firewall: {mode: off}", nil},
 		{"an address of cards as a number", staticFile, "{hostname: cp1}", "{mac: 40617893996}", []string{
-			`9:20: spec.static[0].match.mac: 40617893996 is a number; programs that read YAML 1.1 (Ansible, PyYAML, Ruby) turn digits with colons into one (write "52:14:05:48:19:56", in quotes in that program too)`,
+			`9:20: spec.static[0].match.mac: 40617893996 is a number; YAML 1.1 parsers (Ansible, PyYAML, Ruby) convert colon-separated digits to a number (use "52:14:05:48:19:56", in quotes; if this file is generated, also quote it in the source)`,
 		}},
 		{"an octal number", good, "expect: 5", "expect: 010", []string{
-			"9:13: warning: spec.servers.expect: 010 is 10 here, but 8 to programs that read YAML 1.1 (Ansible, PyYAML, Ruby) (write 10)",
+			"9:13: warning: spec.servers.expect: 010 is read as 10 by muster, but as 8 by YAML 1.1 parsers (Ansible, PyYAML, Ruby) (use 10)",
 		}},
 		{"anchor", good, "platform: packet", "platform: &p packet", []string{
-			"6:13: spec.platform: anchors and aliases are not supported (write the value out)",
+			"6:13: spec.platform: anchors and aliases are not supported (repeat the value instead)",
 		}},
 		{"enumeration", good, "platform: packet", "platform: packt", []string{
-			`6:13: spec.platform: "packt" is not allowed (did you mean packet? allowed: auto, packet, ec2, openstack, vultr, hetzner, latitude, nocloud, cloudinit, static)`,
+			`6:13: spec.platform: unsupported value "packt" (did you mean packet? allowed: auto, packet, ec2, openstack, vultr, hetzner, latitude, nocloud, cloudinit, static)`,
 		}},
 		{"api version", good, "muster/v1alpha1", "muster/v1", []string{
-			`1:13: apiVersion: "muster/v1" is not allowed (allowed: muster/v1alpha1)`,
+			`1:13: apiVersion: unsupported value "muster/v1" (allowed: muster/v1alpha1)`,
 		}},
 		{"id", good, "5b0c6d1f9e2a47b88c3d4e5f60718293", "5B0C", []string{
-			"5:7: spec.id: \"5B0C\" is not 32 lower-case hex digits (`userdata init` writes a new one; `openssl rand -hex 16` prints one)",
+			"5:7: spec.id: \"5B0C\" must be 32 lower-case hex digits (generate one with `userdata init` or `openssl rand -hex 16`)",
 		}},
 		{"name", good, "k8s-bgp", "K8s_BGP", []string{
-			`3:18: metadata.name: "K8s_BGP" is not a DNS label (use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp)`,
+			`3:18: metadata.name: "K8s_BGP" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
 		}},
 		{"expect too small", good, "expect: 5", "expect: 2", []string{
-			"10:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; a cluster that has already formed grows with `bootstrap apply` and `userdata render --join`)",
+			"10:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"expect zero", good, "expect: 5", "expect: 0", []string{
-			"9:13: spec.servers.expect: 0 servers cannot form a cluster (write 1 to 1000: all servers that get this user-data, workers included)",
+			"9:13: spec.servers.expect: invalid number of servers: 0 (must be between 1 and 1000; count all servers that receive this user-data, including workers)",
 		}},
 		{"two control planes", good, "controlPlanes: 3", "controlPlanes: 2", []string{
-			"10:20: spec.servers.controlPlanes: 2 control planes stop when either fails: etcd needs a majority, so two are worse than one (use 1, or 3 to tolerate one failure)",
+			"10:20: spec.servers.controlPlanes: 2 control planes are less reliable than 1: etcd loses quorum if either fails (use 1, or 3 to tolerate one failure)",
 		}},
 		{"four control planes", good, "controlPlanes: 3", "controlPlanes: 4", []string{
-			"10:20: warning: spec.servers.controlPlanes: 4 control planes: an even number gains nothing (3 tolerate the same number of failures)",
+			"10:20: warning: spec.servers.controlPlanes: 4 control planes: an even number does not improve fault tolerance (3 control planes tolerate the same number of failures)",
 		}},
 		{"majority", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: majority", []string{
-			"11:13: warning: spec.servers.quorum: with majority, one server that loses its disk while the cluster forms can lead to two clusters (safe tolerates one wiped or surplus server in three)",
+			"11:13: warning: spec.servers.quorum: with majority, a single server losing its disk during cluster formation can result in two separate clusters (safe tolerates one wiped or surplus server in three)",
 		}},
 		{"quorum", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: safest", []string{
-			`11:13: spec.servers.quorum: "safest" is not allowed (did you mean safe? allowed: safe, majority)`,
+			`11:13: spec.servers.quorum: unsupported value "safest" (did you mean safe? allowed: safe, majority)`,
 		}},
 		{"eligible twice", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {tag: cp, hostname: \"[\"}", []string{
-			"11:15: spec.servers.eligible: combines hostname and tag, which may contradict each other (keep one of them)",
-			`11:35: spec.servers.eligible.hostname: "[" is not a pattern (for example cp-* or node-[1-3])`,
+			"11:15: spec.servers.eligible: hostname and tag are mutually exclusive (keep one of them)",
+			`11:35: spec.servers.eligible.hostname: "[" is not a valid pattern (for example cp-* or node-[1-3])`,
 		}},
 		{"eligible none", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {none: true}", []string{
-			"11:22: spec.servers.eligible.none: no server may become a control plane, so no cluster would form (remove it; `userdata render --role worker` writes it for servers that must be workers)",
+			"11:22: spec.servers.eligible.none: no server is eligible to be a control plane, so the cluster cannot form (remove it; `userdata render --role worker` writes it for servers that must be workers)",
 		}},
 		{"eligible too few", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {list: [a, a]}", []string{
-			"11:22: spec.servers.eligible.list: names 1 server, but controlPlanes is 3 (name more servers, or lower controlPlanes)",
+			"11:22: spec.servers.eligible.list: lists 1 server, but controlPlanes is 3 (list more servers, or lower controlPlanes)",
 			`11:26: spec.servers.eligible.list[1]: "a" is listed twice, first as element 0 (remove it)`,
 		}},
 		{"eligible that are no nodes", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {list: [cp1, CP1, cp_2, cp3.example.net]}", []string{
-			"11:22: spec.servers.eligible.list: names 2 servers, but controlPlanes is 3 (name more servers, or lower controlPlanes)",
-			`11:33: warning: spec.servers.eligible.list[2]: "cp_2" selects no server, as it cannot be a node name: '_' is none of a-z, 0-9, hyphen and dot (write the server's node name)`,
+			"11:22: spec.servers.eligible.list: lists 2 servers, but controlPlanes is 3 (list more servers, or lower controlPlanes)",
+			`11:33: warning: spec.servers.eligible.list[2]: "cp_2" matches no server: it cannot be a node name: '_' is none of a-z, 0-9, hyphen and dot (use the server's node name)`,
 		}},
 		{"eligible by address", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {list: [cp1, cp2, 10.99.14.9]}", []string{
-			"11:33: warning: spec.servers.eligible.list[2]: 10.99.14.9 is an address, but servers are selected by hostname (write the server's hostname)",
+			"11:33: warning: spec.servers.eligible.list[2]: 10.99.14.9 is an IP address, but servers are selected by hostname (use the server's hostname)",
 		}},
 		{"a pattern that fits no node", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {hostname: \"CP_[1-3_]*\"}", []string{
-			`11:26: spec.servers.eligible.hostname: "CP_[1-3_]*" selects no server: node names never contain "_" (for example cp-* or node-[1-3])`,
+			`11:26: spec.servers.eligible.hostname: "CP_[1-3_]*" matches no server: node names cannot contain "_" (for example cp-* or node-[1-3])`,
 		}},
 		{"a pattern with a class", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {hostname: \"CP[_a]?.example.*\"}", nil},
 		{"electors", good, "    controlPlanes: 3", "    controlPlanes: 3\n    electors: [12ab, 5b0c6d1f9e2a47b88c3d4e5f60718293, 5b0c6d1f9e2a47b88c3d4e5f60718293]", []string{
-			"11:16: spec.servers.electors[0]: \"12ab\" is not a hardware ID: 32 lower-case hex digits (`bootstrap status -o json` on a server shows its ID as hw)",
+			"11:16: spec.servers.electors[0]: \"12ab\" is not a valid hardware ID: must be 32 lower-case hex digits (see hw in `bootstrap status -o json` on the server)",
 			`11:56: spec.servers.electors[2]: "5b0c6d1f9e2a47b88c3d4e5f60718293" is listed twice, first as element 1 (remove it)`,
 		}},
 		{"join", good, "  discovery:", "  join: {ca: sha256:E3B0, token: x}\n  discovery:", []string{
-			"11:14: spec.join.ca: \"sha256:E3B0\" is not a CA hash (write sha256: and 64 lower-case hex digits; `bootstrap status -o json` on a server of the cluster shows it as caHash)",
-			"11:27: spec.join.token: unknown key (keys here: ca, invitation)",
+			"11:14: spec.join.ca: \"sha256:E3B0\" is not a valid CA hash (must be sha256: followed by 64 lower-case hex digits; see caHash in `bootstrap status -o json` on any server in the cluster)",
+			"11:27: spec.join.token: unknown key (valid keys: ca, invitation)",
 		}},
 		{"join without a hash", good, "  discovery:", "  join:\n  discovery:", []string{
 			"11:3: spec.join.ca: is missing (for example ca: sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855)",
 		}},
 		{"join without discovery", staticFile, "  platform: static", "  platform: static\n  join: {ca: sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855}", []string{
-			"4:1: spec.discovery: is missing (a server that joins must find the cluster: - static: [10.99.14.9, 10.99.14.11], private addresses of its servers)",
+			"4:1: spec.discovery: is missing (required for a joining server to find the cluster; list private addresses of its servers, for example - static: [10.99.14.9, 10.99.14.11])",
 		}},
 		{"metadata url missing", good, "  metadata: {url: \"http://169.254.169.254\"}\n", "", []string{
 			"4:1: spec.metadata.url: is missing (set the base URL of your metadata service, such as url: http://169.254.169.254; servers read URL/metadata)",
 		}},
 		{"metadata url of the document", good, "http://169.254.169.254", "http://169.254.169.254/metadata", []string{
-			`7:19: spec.metadata.url: "http://169.254.169.254/metadata" is the URL of the document; write the base URL, muster appends /metadata (write http://169.254.169.254)`,
+			`7:19: spec.metadata.url: "http://169.254.169.254/metadata" must be the base URL, because muster appends /metadata (use http://169.254.169.254)`,
 		}},
 		{"metadata url and deadline", good, `{url: "http://169.254.169.254"}`, `{url: "169.254.169.254", deadline: 5}`, []string{
-			`7:19: spec.metadata.url: "169.254.169.254" is not an http or https URL with a host and without user, query or fragment (for example http://169.254.169.254)`,
-			`7:48: spec.metadata.deadline: "5" is not a duration (write a number with a unit: 90s, 5m, 1h30m)`,
+			`7:19: spec.metadata.url: "169.254.169.254" must be an http or https URL with a host and no credentials, query or fragment (for example http://169.254.169.254)`,
+			`7:48: spec.metadata.deadline: "5" is not a valid duration (use a number with a unit: 90s, 5m, 1h30m)`,
 		}},
 		{"a server is replaced too early", good, "expect: 5", "expect: 5\n    replace: {by: auto, after: 5s}", []string{
-			"10:32: spec.servers.replace.after: 5s is too short for gossip to be sure that a server is gone, or too long to be of use (1m to 24h, the default is 10m)",
+			"10:32: spec.servers.replace.after: 5s is out of range: gossip needs a minute to confirm that a server is down, and over a day is impractical (must be between 1m and 24h; the default is 10m)",
 		}},
 		{"deadline", good, `{url: "http://169.254.169.254"}`, `{url: "http://169.254.169.254", deadline: 1s}`, []string{
-			"7:55: spec.metadata.deadline: 1s is too short for a slow service, or too long to notice a dead one (10s to 1h, the default is 5m)",
+			"7:55: spec.metadata.deadline: 1s is out of range: it must allow for a slow service and still detect an unavailable one (must be between 10s and 1h; the default is 5m)",
 		}},
 		{"discovery absent", good, "  discovery:\n    - static: [10.99.14.9, 10.99.14.11]\n", "", []string{
-			"4:1: spec.discovery: is missing (5 servers must find each other: - static: [10.99.14.9, 10.99.14.11], private addresses of founding servers)",
+			"4:1: spec.discovery: is missing (required for 5 servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11])",
 		}},
 		{"discovery addresses", good, "[10.99.14.9, 10.99.14.11]", "[10.99.14.9/31, 127.0.0.1, 10.99.14.11, 10.99.14.11, cp1]", []string{
-			`12:16: spec.discovery[0].static[0]: "10.99.14.9/31" is a range, expected one address (write 10.99.14.9)`,
-			"12:31: spec.discovery[0].static[1]: 127.0.0.1 cannot be the address of a server (write the private address of a founding server)",
-			"12:55: spec.discovery[0].static[3]: 10.99.14.11 is listed twice (remove it here)",
-			`12:68: spec.discovery[0].static[4]: "cp1" is not an IP address (for example 10.99.14.9 or fd00::9)`,
+			`12:16: spec.discovery[0].static[0]: "10.99.14.9/31" is a range, expected a single address (use 10.99.14.9)`,
+			"12:31: spec.discovery[0].static[1]: 127.0.0.1 is not a valid server address (use the private address of a founding server)",
+			"12:55: spec.discovery[0].static[3]: 10.99.14.11 is listed twice (remove the duplicate)",
+			`12:68: spec.discovery[0].static[4]: "cp1" is not a valid IP address (for example 10.99.14.9 or fd00::9)`,
 		}},
 		{"discovery of one", good, "[10.99.14.9, 10.99.14.11]", "[10.99.14.9]", []string{
-			"12:5: warning: spec.discovery: if 10.99.14.9 does not boot, the other servers never find each other (list private addresses of more founding servers)",
+			"12:5: warning: spec.discovery: if 10.99.14.9 does not boot, the other servers cannot discover each other (list private addresses of more founding servers)",
 		}},
 		{"agent without sha256", good, "  kubernetes:", "  agent: {urls: [\"https://a.example/b_ARCH\"]}\n  kubernetes:", []string{
-			"13:3: spec.agent.sha256: is missing (for example sha256: {amd64: …}; `sha256sum` of the file prints it. Without one a mirror could run anything as root on every server)",
+			"13:3: spec.agent.sha256: is missing (for example sha256: {amd64: …}; compute it with `sha256sum`. Without a checksum, a mirror could run arbitrary code as root on every server)",
 		}},
 		{"agent", good, "  kubernetes:", "  agent:\n    urls: [\"https://u:p@a.example/ARCH\", \"https://a.example/$(id)\", \"https://a.example/b\", a.example/b]\n    sha256: {amd64: abc, arm64: 0000000000000000000000000000000000000000000000000000000000000000, mips: 0000000000000000000000000000000000000000000000000000000000000000}\n  kubernetes:", []string{
-			"14:12: spec.agent.urls[0]: contains a user name or a password, and user-data is not secret (serve it without a password: the sha256 protects it)",
-			`14:42: spec.agent.urls[1]: "https://a.example/$(id)" is not a URL (for example https://mirror.example.net/bootstrap_linux_ARCH; write %24 for special characters)`,
-			"14:69: spec.agent.urls[2]: one file cannot match the sha256 of 3 architectures (write ARCH in place of amd64 or arm64 in the file name)",
-			`14:92: spec.agent.urls[3]: "a.example/b" is not a URL (for example https://mirror.example.net/bootstrap_linux_ARCH; write %24 for special characters)`,
-			"15:21: spec.agent.sha256.amd64: \"abc\" is not a sha256: 64 lower-case hex digits (`sha256sum bootstrap_linux_amd64` prints it)",
-			`15:105: spec.agent.sha256.mips: "mips" is not an architecture that the agent is built for (allowed: amd64, arm64)`,
+			"14:12: spec.agent.urls[0]: must not contain credentials, because user-data is not confidential (serve the file without authentication; its sha256 is verified)",
+			`14:42: spec.agent.urls[1]: "https://a.example/$(id)" is not a valid URL (for example https://mirror.example.net/bootstrap_linux_ARCH; percent-encode special characters, such as %24 for $)`,
+			"14:69: spec.agent.urls[2]: a single file cannot match the checksums of 3 architectures (use ARCH instead of amd64 or arm64 in the file name)",
+			`14:92: spec.agent.urls[3]: "a.example/b" is not a valid URL (for example https://mirror.example.net/bootstrap_linux_ARCH; percent-encode special characters, such as %24 for $)`,
+			"15:21: spec.agent.sha256.amd64: \"abc\" is not a valid sha256: must be 64 lower-case hex digits (compute it with `sha256sum bootstrap_linux_amd64`)",
+			`15:105: spec.agent.sha256.mips: unsupported architecture "mips" (allowed: amd64, arm64)`,
 		}},
 		{"version without v", good, "v1.36.3", "1.36.3", []string{
-			`14:14: spec.kubernetes.version: "1.36.3" lacks the v that Kubernetes releases begin with (write v1.36.3)`,
+			`14:14: spec.kubernetes.version: "1.36.3" must begin with v (use v1.36.3)`,
 		}},
 		{"version of a minor", good, "v1.36.3", "v1.36", []string{
-			`14:14: spec.kubernetes.version: "v1.36" is not a release (write a full release such as v1.36.3; supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)`,
+			`14:14: spec.kubernetes.version: "v1.36" is not a valid version (use a full version such as v1.36.3; supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)`,
 		}},
 		{"version too old", good, "v1.36.3", "v1.35.2", []string{
-			"14:14: spec.kubernetes.version: v1.35.2 is too old: its kubeadm init waits for the endpoint, which answers only after init (use v1.35.8 or a later patch release)",
+			"14:14: spec.kubernetes.version: v1.35.2 is too old: its kubeadm init waits for the endpoint, which is unreachable until init completes (use v1.35.8 or a later patch release)",
 		}},
 		{"version too new", good, "v1.36.3", "v1.38.0", []string{
 			"14:14: spec.kubernetes.version: v1.38.0 is not supported by this release of muster (supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)",
 		}},
 		{"pod range too small", good, "172.16.0.0/12", "172.16.0.0/23", []string{
-			"16:18: spec.kubernetes.podSubnets[0]: 172.16.0.0/23 has room for 2 nodes, but 5 servers are expected (every node takes a /24: use a /21 or wider)",
+			"16:18: spec.kubernetes.podSubnets[0]: 172.16.0.0/23 has room for 2 nodes, but 5 servers are expected (each node is allocated a /24: use a /21 or larger)",
 		}},
 		{"pod range smaller than a node's", good, "172.16.0.0/12", "172.16.0.0/25", []string{
-			"16:18: spec.kubernetes.podSubnets[0]: 172.16.0.0/25 has room for no node, but 5 servers are expected (every node takes a /24: use a /21 or wider)",
+			"16:18: spec.kubernetes.podSubnets[0]: 172.16.0.0/25 has room for no nodes, but 5 servers are expected (each node is allocated a /24: use a /21 or larger)",
 		}},
 		{"families of pods and Services", good, "[172.16.0.0/12]", "[172.16.0.0/12, \"fd00::/40\"]\n    dnsDomain: Cluster_Local", []string{
-			`17:16: spec.kubernetes.dnsDomain: "Cluster_Local" is not a domain name (for example cluster.local)`,
-			"18:21: spec.kubernetes.serviceSubnets: Services have IPv4, but pods have IPv4, then IPv6 (give both lists the same address families in the same order)",
+			`17:16: spec.kubernetes.dnsDomain: "Cluster_Local" is not a valid domain name (for example cluster.local)`,
+			"18:21: spec.kubernetes.serviceSubnets: address families do not match: serviceSubnets has IPv4, but podSubnets has IPv4, then IPv6 (both lists must have the same address families in the same order)",
 		}},
 		{"IPv6 pod range of one node", good, "podSubnets: [172.16.0.0/12]\n    serviceSubnets: [192.168.0.0/16]", "podSubnets: [172.16.0.0/12, \"fd01::/120\"]\n    serviceSubnets: [192.168.0.0/16, \"fd98::/64\"]", []string{
-			"16:33: spec.kubernetes.podSubnets[1]: fd01::/120 has room for 1 node, but 5 servers are expected (every node takes a /120: use a /117 or wider)",
-			"17:38: spec.kubernetes.serviceSubnets[1]: fd98::/64 is too wide: kube-apiserver takes at most 2^20 Service addresses (use a /108 or narrower)",
+			"16:33: spec.kubernetes.podSubnets[1]: fd01::/120 has room for 1 node, but 5 servers are expected (each node is allocated a /120: use a /117 or larger)",
+			"17:38: spec.kubernetes.serviceSubnets[1]: fd98::/64 is too large: kube-apiserver supports at most 2^20 Service addresses (use a /108 or smaller)",
 		}},
 		{"host bits", good, "172.16.0.0/12", "172.16.5.0/12", []string{
-			"16:18: spec.kubernetes.podSubnets[0]: 172.16.5.0/12 has host bits set (write 172.16.0.0/12)",
+			"16:18: spec.kubernetes.podSubnets[0]: 172.16.5.0/12 has host bits set (use 172.16.0.0/12)",
 		}},
 		{"two ranges of one family", good, "[172.16.0.0/12]", "[172.16.0.0/13, 172.24.0.0/13]", []string{
-			"16:33: spec.kubernetes.podSubnets[1]: is a second range of the same family as 172.16.0.0/13; Kubernetes takes one IPv4 and one IPv6 range (keep one that is wide enough)",
+			"16:33: spec.kubernetes.podSubnets[1]: is a second range of the same family as 172.16.0.0/13; Kubernetes allows only one range per address family (keep one range that is large enough)",
 		}},
 		{"a bare address", good, "[172.16.0.0/12]", "[172.16.0.0]", []string{
-			`16:18: spec.kubernetes.podSubnets[0]: "172.16.0.0" is not an address with a prefix length (add the prefix length: 172.16.0.0/12)`,
+			`16:18: spec.kubernetes.podSubnets[0]: "172.16.0.0" is not a valid CIDR (add the prefix length: 172.16.0.0/12)`,
 		}},
 		{"service range too narrow", good, "192.168.0.0/16", "192.168.0.0/29", []string{
-			"17:22: spec.kubernetes.serviceSubnets[0]: 192.168.0.0/29 is too narrow: the DNS Service takes the tenth address (use a /28 or wider)",
+			"17:22: spec.kubernetes.serviceSubnets[0]: 192.168.0.0/29 is too small: the DNS Service uses the tenth address (use a /28 or larger)",
 		}},
 		{"service range too wide", good, "192.168.0.0/16", "100.64.0.0/10", []string{
-			"17:22: spec.kubernetes.serviceSubnets[0]: 100.64.0.0/10 is too wide: kube-apiserver takes at most 2^20 Service addresses (use a /12 or narrower)",
+			"17:22: spec.kubernetes.serviceSubnets[0]: 100.64.0.0/10 is too large: kube-apiserver supports at most 2^20 Service addresses (use a /12 or smaller)",
 		}},
 		{"pods overlap services", good, "192.168.0.0/16", "172.20.0.0/16", []string{
-			"17:22: spec.kubernetes.serviceSubnets[0]: service range 172.20.0.0/16 overlaps pod range 172.16.0.0/12, in line 16 (set kubernetes.serviceSubnets to a range that shares no address with others, such as [192.168.0.0/16])",
+			"17:22: spec.kubernetes.serviceSubnets[0]: service range 172.20.0.0/16 overlaps pod range 172.16.0.0/12, defined on line 16 (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [192.168.0.0/16])",
 		}},
 		{"pods overlap discovery", good, "172.16.0.0/12", "10.96.0.0/11", []string{
-			"12:16: spec.discovery[0].static[0]: discovery address 10.99.14.9 overlaps pod range 10.96.0.0/11, in line 16 (set kubernetes.podSubnets to a range that shares no address with others, such as [172.16.0.0/12])",
-			"12:28: spec.discovery[0].static[1]: discovery address 10.99.14.11 overlaps pod range 10.96.0.0/11, in line 16 (set kubernetes.podSubnets to a range that shares no address with others, such as [172.16.0.0/12])",
+			"12:16: spec.discovery[0].static[0]: discovery address 10.99.14.9 overlaps pod range 10.96.0.0/11, defined on line 16 (set kubernetes.podSubnets to a range that does not overlap any other, such as [172.16.0.0/12])",
+			"12:28: spec.discovery[0].static[1]: discovery address 10.99.14.11 overlaps pod range 10.96.0.0/11, defined on line 16 (set kubernetes.podSubnets to a range that does not overlap any other, such as [172.16.0.0/12])",
 		}},
 		{"default services overlap discovery", good, "    - static: [10.99.14.9, 10.99.14.11]\n  kubernetes:\n    version: v1.36.3\n    endpoint: 147.75.194.92:6443\n    podSubnets: [172.16.0.0/12]\n    serviceSubnets: [192.168.0.0/16]\n", "    - static: [192.168.1.5, 192.168.1.6]\n  kubernetes:\n    version: v1.36.3\n    endpoint: 147.75.194.92:6443\n", []string{
-			"12:16: spec.discovery[0].static[0]: discovery address 192.168.1.5 overlaps service range 192.168.0.0/16, which is the default (set kubernetes.serviceSubnets to a range that shares no address with others, such as [10.96.0.0/16])",
-			"12:29: spec.discovery[0].static[1]: discovery address 192.168.1.6 overlaps service range 192.168.0.0/16, which is the default (set kubernetes.serviceSubnets to a range that shares no address with others, such as [10.96.0.0/16])",
+			"12:16: spec.discovery[0].static[0]: discovery address 192.168.1.5 overlaps service range 192.168.0.0/16, which is the default (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [10.96.0.0/16])",
+			"12:29: spec.discovery[0].static[1]: discovery address 192.168.1.6 overlaps service range 192.168.0.0/16, which is the default (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [10.96.0.0/16])",
 		}},
 		{"services overlap the EIP", good, "192.168.0.0/16", "147.75.192.0/20", []string{
-			"20:19: spec.network.elasticIPs[0].address: Elastic IP 147.75.194.92 overlaps service range 147.75.192.0/20, in line 17 (set kubernetes.serviceSubnets to a range that shares no address with others, such as [192.168.0.0/16])",
+			"20:19: spec.network.elasticIPs[0].address: Elastic IP 147.75.194.92 overlaps service range 147.75.192.0/20, defined on line 17 (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [192.168.0.0/16])",
 		}},
 		{"endpoint that nothing announces", good, "endpoint: 147.75.194.92:6443", "endpoint: 147.75.194.29:6443", []string{
-			"15:15: spec.kubernetes.endpoint: nothing announces 147.75.194.29: it is not in network.elasticIPs (Elastic IPs of this file: 147.75.194.92; if something else leads to the control planes, write {address: 147.75.194.29:6443, external: true})",
+			"15:15: spec.kubernetes.endpoint: 147.75.194.29 is not announced because it is not in network.elasticIPs (configured Elastic IPs: 147.75.194.92; for an external load balancer or other externally managed address, use {address: 147.75.194.29:6443, external: true})",
 		}},
 		{"endpoint without an EIP", good, "    elasticIPs:\n      - {address: 147.75.194.92/32, on: control-planes}", "    elasticIPs: []", []string{
-			"15:15: spec.kubernetes.endpoint: nothing announces 147.75.194.92: it is not in network.elasticIPs (add {address: 147.75.194.92/32, on: control-planes} to network.elasticIPs; if something else leads to the control planes, write {address: 147.75.194.92:6443, external: true})",
+			"15:15: spec.kubernetes.endpoint: 147.75.194.92 is not announced because it is not in network.elasticIPs (add {address: 147.75.194.92/32, on: control-planes} to network.elasticIPs; for an external load balancer or other externally managed address, use {address: 147.75.194.92:6443, external: true})",
 		}},
 		{"endpoint with the speaker off", good, "  network:", "  network:\n    bgp: {controlPlane: none}", []string{
-			"19:25: spec.network.bgp.controlPlane: nothing announces the endpoint 147.75.194.92 (write builtin or kube-vip, or make the endpoint {address: 147.75.194.92:6443, external: true})",
+			"19:25: spec.network.bgp.controlPlane: no speaker is configured to announce the endpoint 147.75.194.92 (use builtin or kube-vip, or set the endpoint to {address: 147.75.194.92:6443, external: true})",
 		}},
 		{"speaker without an EIP", staticFile, "  kubernetes:", "  network: {bgp: {controlPlane: builtin}}\n  kubernetes:", []string{
-			"16:33: spec.network.bgp.controlPlane: there is nothing to announce (list the addresses in network.elasticIPs, or write none)",
+			"16:33: spec.network.bgp.controlPlane: the built-in speaker has no Elastic IPs to announce (list the addresses in network.elasticIPs, or use none)",
 		}},
 		{"endpoint port", good, "92:6443", "92:8443", []string{
-			"15:15: spec.kubernetes.endpoint: port 8443: the API servers listen on 6443, and an Elastic IP has no port translation (write 147.75.194.92:6443)",
+			"15:15: spec.kubernetes.endpoint: invalid port 8443: the API servers listen on 6443, and Elastic IPs do not translate ports (use 147.75.194.92:6443)",
 		}},
 		{"endpoint as a URL", good, "endpoint: 147.75.194.92:6443", "endpoint: https://147.75.194.92:6443", []string{
-			`15:15: spec.kubernetes.endpoint: "https://147.75.194.92:6443" is not host:port (write 147.75.194.92:6443)`,
+			`15:15: spec.kubernetes.endpoint: "https://147.75.194.92:6443" must have the form host:port (use 147.75.194.92:6443)`,
 		}},
 		{"endpoint without port", good, "endpoint: 147.75.194.92:6443", "endpoint: 147.75.194.92", []string{
-			`15:15: spec.kubernetes.endpoint: "147.75.194.92" is not host:port (write 147.75.194.92:6443)`,
+			`15:15: spec.kubernetes.endpoint: "147.75.194.92" must have the form host:port (use 147.75.194.92:6443)`,
 		}},
 		{"endpoint absent", good, "    endpoint: 147.75.194.92:6443\n", "", []string{
-			"13:3: spec.kubernetes.endpoint: is missing (3 control planes need one address: an Elastic IP of network.elasticIPs as endpoint: IP:6443, or {address: host:port, external: true})",
+			"13:3: spec.kubernetes.endpoint: is missing (3 control planes require a shared address: set endpoint: IP:6443 with an IP from network.elasticIPs, or use {address: host:port, external: true})",
 		}},
 		{"endpoint name", good, "endpoint: 147.75.194.92:6443", "endpoint: api.example.net:6443", []string{
-			"15:15: spec.kubernetes.endpoint: nothing announces api.example.net: it is not in network.elasticIPs (Elastic IPs of this file: 147.75.194.92; if something else leads to the control planes, write {address: api.example.net:6443, external: true})",
+			"15:15: spec.kubernetes.endpoint: api.example.net is not announced because it is not in network.elasticIPs (configured Elastic IPs: 147.75.194.92; for an external load balancer or other externally managed address, use {address: api.example.net:6443, external: true})",
 		}},
 		{"EIP range", good, "92/32, on: control-planes", "0/24, on: workers", []string{
-			"20:19: spec.network.elasticIPs[0].address: 147.75.194.0/24 is a range, expected one address (write 147.75.194.92/32 for each address that the control planes announce)",
-			`20:40: spec.network.elasticIPs[0].on: "workers" is not allowed (allowed: control-planes)`,
+			"20:19: spec.network.elasticIPs[0].address: 147.75.194.0/24 is a range, expected a single address (use 147.75.194.92/32 for each address that the control planes announce)",
+			`20:40: spec.network.elasticIPs[0].on: unsupported value "workers" (allowed: control-planes)`,
 		}},
 		{"EIP without length", good, "92/32", "92", []string{
-			`20:19: spec.network.elasticIPs[0].address: "147.75.194.92" is not an address with a prefix length (add the prefix length: 147.75.194.92/32 is a single address)`,
+			`20:19: spec.network.elasticIPs[0].address: "147.75.194.92" is not a valid CIDR (add the prefix length: 147.75.194.92/32 for a single address)`,
 		}},
 		{"example addresses", good, "    endpoint: 147.75.194.92:6443", "    endpoint: {address: '203.0.113.1:6443', external: true}", []string{
 			"15:15: warning: spec.kubernetes.endpoint: 203.0.113.1 is an example address (203.0.113.0/24 is reserved for documentation) (use your own address)",
 		}},
 		{"ports", good, "  network:", "  ports: {gossip: 7946, agents: 31000, enrolment: 9763}\n  network:", []string{
-			"18:10: spec.ports.directory: port 9763 is already used by ports.enrolment (give each its own port)",
-			"18:19: spec.ports.gossip: port 7946 is used by MetalLB's speakers (use any port from 1024 up that is free on every server; the default is 9760 to 9763)",
-			"18:33: spec.ports.agents: port 31000 is used by NodePorts (use any port from 1024 up that is free on every server; the default is 9760 to 9763)",
+			"18:10: spec.ports.directory: port 9763 is already used by ports.enrolment (ports must be unique)",
+			"18:19: spec.ports.gossip: port 7946 is used by MetalLB speakers (use a port above 1023 that is free on every server; the defaults are 9760 to 9763)",
+			"18:33: spec.ports.agents: port 31000 is used by NodePorts (use a port above 1023 that is free on every server; the defaults are 9760 to 9763)",
 		}},
 		{"port of flannel", good, "  network:", "  ports: {gossip: 8472}\n  network:\n    podNetwork: flannel", []string{
-			"18:19: spec.ports.gossip: port 8472 is used by flannel (use any port from 1024 up that is free on every server; the default is 9760 to 9763)",
+			"18:19: spec.ports.gossip: port 8472 is used by flannel (use a port above 1023 that is free on every server; the defaults are 9760 to 9763)",
 		}},
 		{"port of flannel, which is not there", good, "  network:", "  ports: {gossip: 8472}\n  network:", nil},
 		{"port range", good, "  network:", "  ports: {gossip: 70000}\n  network:", []string{
-			`18:19: spec.ports.gossip: 70000 is out of range (0 to 65535)`,
+			`18:19: spec.ports.gossip: 70000 is out of range (must be between 0 and 65535)`,
 		}},
 		{"passed on", good, "    version: v1.36.3", "    version: v1.36.3\n    kubelet: {maxPods: 200, kind: x, failCgroupV1: .nan}\n    ignorePreflightErrors: [SystemVerification]\n    skipPhases: [addon/coredns]", []string{
-			"15:24: warning: spec.kubernetes.kubelet.maxPods: is passed to KubeletConfiguration unchecked (a mistake shows only when servers boot)",
+			"15:24: warning: spec.kubernetes.kubelet.maxPods: is passed to KubeletConfiguration without validation (errors are only detected when servers boot)",
 			"15:35: spec.kubernetes.kubelet.kind: is set by muster (remove it)",
-			`15:52: spec.kubernetes.kubelet.failCgroupV1: is ".nan", which is not supported here (use text, a number, true, false, a list or a mapping)`,
-			`16:29: warning: spec.kubernetes.ignorePreflightErrors[0]: kubeadm continues even if its check "SystemVerification" fails (fix what the check reports instead, if you can)`,
-			`17:18: warning: spec.kubernetes.skipPhases[0]: kubeadm init skips "addon/coredns" (provide what this phase creates yourself)`,
+			`15:52: spec.kubernetes.kubelet.failCgroupV1: unsupported value ".nan" (use a string, a number, a boolean, a list or a mapping)`,
+			`16:29: warning: spec.kubernetes.ignorePreflightErrors[0]: kubeadm will ignore failures of the preflight check "SystemVerification" (fix the underlying problem instead, if possible)`,
+			`17:18: warning: spec.kubernetes.skipPhases[0]: kubeadm init will skip the phase "addon/coredns" (you must provide the resources that this phase creates)`,
 		}},
 		{"containerd and unsafe", good, "  network:", "  containerd: {extra: {io.containerd.cri.v1.runtime: {restrict_oom_score_adj: true}}}\n  unsafe: {stateFilesystem: yes}\n  network:", []string{
-			"18:54: warning: spec.containerd.extra.io.containerd.cri.v1.runtime: is passed to containerd unchecked (a mistake shows only when servers boot)",
-			"19:29: warning: spec.unsafe.stateFilesystem: servers that lose power forget their votes, which can lead to two clusters (for test servers only)",
+			"18:54: warning: spec.containerd.extra.io.containerd.cri.v1.runtime: is passed to containerd without validation (errors are only detected when servers boot)",
+			"19:29: warning: spec.unsafe.stateFilesystem: votes are lost when a server loses power, which can result in two separate clusters (use it only on test servers)",
 		}},
 		{"containerd's plugins of before", good, "  network:", `  containerd:
     extra:
@@ -437,216 +437,216 @@ func problemRows() []problemRow {
         registry: {mirrors: {docker.io: {endpoint: [http://m]}}}
       io.containerd.monitor.v1.cgroups: {no_prometheus: true}
   network:`, []string{
-			"21:30: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.stream_idle_timeout: is passed to containerd unchecked (a mistake shows only when servers boot)",
-			"22:24: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.sandbox_image: has no effect there: containerd 2 reads it in io.containerd.cri.v1.images (write io.containerd.cri.v1.images: {pinned_images: {sandbox: IMAGE}})",
-			"23:14: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.cni: has no effect there: containerd 2 reads it in io.containerd.cri.v1.runtime (write io.containerd.cri.v1.runtime: {cni: …})",
-			"24:35: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.max_concurrent_downloads: has no effect there: containerd 2 reads it in io.containerd.cri.v1.images (write io.containerd.cri.v1.images: {max_concurrent_downloads: …})",
-			"25:35: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.containerd.snapshotter: has no effect there: containerd 2 reads it in io.containerd.cri.v1.images (write io.containerd.cri.v1.images: {snapshotter: …})",
-			"25:65: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.containerd.default_runtime_name: has no effect there: containerd 2 reads it in io.containerd.cri.v1.runtime (write io.containerd.cri.v1.runtime: {containerd: {default_runtime_name: …}})",
-			`26:29: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.registry.mirrors: has no effect there: containerd 2 reads registries in io.containerd.cri.v1.images, and rejects mirrors together with config_path, which muster sets (put a hosts.toml for each registry into /etc/containerd/certs.d of the image, or write io.containerd.cri.v1.images: {registry: {config_path: "", mirrors: …}})`,
-			"27:41: warning: spec.containerd.extra.io.containerd.monitor.v1.cgroups: has no effect: containerd 2 calls this plugin io.containerd.monitor.task.v1.cgroups (write io.containerd.monitor.task.v1.cgroups)",
+			"21:30: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.stream_idle_timeout: is passed to containerd without validation (errors are only detected when servers boot)",
+			"22:24: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.sandbox_image: has no effect: containerd 2 moved this setting to io.containerd.cri.v1.images (use io.containerd.cri.v1.images: {pinned_images: {sandbox: IMAGE}})",
+			"23:14: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.cni: has no effect: containerd 2 moved this setting to io.containerd.cri.v1.runtime (use io.containerd.cri.v1.runtime: {cni: …})",
+			"24:35: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.max_concurrent_downloads: has no effect: containerd 2 moved this setting to io.containerd.cri.v1.images (use io.containerd.cri.v1.images: {max_concurrent_downloads: …})",
+			"25:35: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.containerd.snapshotter: has no effect: containerd 2 moved this setting to io.containerd.cri.v1.images (use io.containerd.cri.v1.images: {snapshotter: …})",
+			"25:65: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.containerd.default_runtime_name: has no effect: containerd 2 moved this setting to io.containerd.cri.v1.runtime (use io.containerd.cri.v1.runtime: {containerd: {default_runtime_name: …}})",
+			`26:29: warning: spec.containerd.extra.io.containerd.grpc.v1.cri.registry.mirrors: has no effect: containerd 2 moved registry settings to io.containerd.cri.v1.images, and rejects mirrors together with config_path, which muster sets (add a hosts.toml for each registry to /etc/containerd/certs.d in the server image, or use io.containerd.cri.v1.images: {registry: {config_path: "", mirrors: …}})`,
+			"27:41: warning: spec.containerd.extra.io.containerd.monitor.v1.cgroups: has no effect: containerd 2 renamed this plugin to io.containerd.monitor.task.v1.cgroups (use io.containerd.monitor.task.v1.cgroups)",
 		}},
 		{"mirrors that containerd refuses, and nothing", good, "  network:", "  containerd: {extra: {io.containerd.cri.v1.images: {registry: {mirrors: {docker.io: {endpoint: [http://m]}}}, snapshotter: null}}}\n  network:", []string{
-			"18:53: warning: spec.containerd.extra.io.containerd.cri.v1.images: is passed to containerd unchecked (a mistake shows only when servers boot)",
-			`18:74: spec.containerd.extra.io.containerd.cri.v1.images.registry.mirrors: containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so no server could pull an image (put a hosts.toml for each registry into /etc/containerd/certs.d of the image, or write io.containerd.cri.v1.images: {registry: {config_path: "", mirrors: …}})`,
-			"18:125: spec.containerd.extra.io.containerd.cri.v1.images.snapshotter: has no value, which containerd's configuration cannot express (remove it)",
+			"18:53: warning: spec.containerd.extra.io.containerd.cri.v1.images: is passed to containerd without validation (errors are only detected when servers boot)",
+			`18:74: spec.containerd.extra.io.containerd.cri.v1.images.registry.mirrors: containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so image pulls would fail on every server (add a hosts.toml for each registry to /etc/containerd/certs.d in the server image, or use io.containerd.cri.v1.images: {registry: {config_path: "", mirrors: …}})`,
+			"18:125: spec.containerd.extra.io.containerd.cri.v1.images.snapshotter: null values are not supported in the containerd configuration (remove it)",
 		}},
 		{"mirrors as containerd takes them", good, "  network:", "  containerd: {extra: {io.containerd.cri.v1.images: {registry: {config_path: '', mirrors: {docker.io: {endpoint: [http://m]}}}}}}\n  network:", []string{
-			"18:53: warning: spec.containerd.extra.io.containerd.cri.v1.images: is passed to containerd unchecked (a mistake shows only when servers boot)",
+			"18:53: warning: spec.containerd.extra.io.containerd.cri.v1.images: is passed to containerd without validation (errors are only detected when servers boot)",
 		}},
 		{"secret", good, "spec:", "secret: c2VjcmV0\nspec:", []string{
-			"4:9: secret: does not belong in the cluster file, which people share (remove it here; it has its own file (`userdata init` writes NAME.secret), and `userdata render` adds it)",
+			"4:9: secret: must not be set in the cluster file, which is meant to be shared (remove it; `userdata init` writes the secret to NAME.secret, and `userdata render` adds it)",
 		}},
 		{"overlay", good, "  servers:", "  static:\n    - {match: {hostname: a}, tags: [x]}\n    - {match: {all: true}, bgpNeighbors: [{customerAS: 1, peerAS: 2, peerIPs: [10.99.1.1]}]}\n  servers:", nil},
 		{"overlay, the same for all", good, "  servers:", "  static:\n    - {match: {all: true}, id: x, hostname: a, addresses: [{address: 10.0.0.1/31}]}\n  servers:", []string{
-			"9:32: spec.static[0].id: cannot be the same for all servers (write it in a separate entry for that server)",
-			"9:45: spec.static[0].hostname: cannot be the same for all servers (write it in a separate entry for that server)",
-			"9:59: spec.static[0].addresses: cannot be the same for all servers (write it in a separate entry for that server)",
+			"9:32: spec.static[0].id: cannot be set in an entry that matches all servers (move it to a separate entry for that server)",
+			"9:45: spec.static[0].hostname: cannot be set in an entry that matches all servers (move it to a separate entry for that server)",
+			"9:59: spec.static[0].addresses: cannot be set in an entry that matches all servers (move it to a separate entry for that server)",
 		}},
 		{"ec2 tells no neighbours", good, "platform: packet", "platform: ec2", []string{
-			"4:1: spec.static: is missing (platform ec2 does not report BGP neighbours: - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or write network.bgp.controlPlane: none)",
+			"4:1: spec.static: is missing (platform ec2 does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none)",
 		}},
 		{"auto needs no url", good, "  platform: packet\n  metadata: {url: \"http://169.254.169.254\"}\n", "  platform: auto\n", nil},
 		{"cloudinit reads a file", good, "platform: packet", "platform: cloudinit", []string{
-			"7:19: spec.metadata.url: is not used by platform cloudinit, which reads a file (remove it, or set the platform that answers there)",
+			"7:19: spec.metadata.url: is not used by platform cloudinit, which reads a file (remove it, or set platform to the one served at this URL)",
 		}},
 		{"static, nothing said", staticFile, "      id: one\n      hostname: cp1\n", "", []string{
 			"9:7: spec.static[0].hostname: is missing (for example hostname: cp1)",
 			"9:7: spec.static[0].id: is missing (for example id: rack1-u7)",
 		}},
 		{"static, metadata", staticFile, "  platform: static", "  platform: static\n  metadata: {url: http://x}", []string{
-			"7:13: spec.metadata: is not used by platform static (remove it, or write platform: packet)",
+			"7:13: spec.metadata: is not used by platform static (remove it, or set platform: packet)",
 		}},
 		{"static, too few", staticFile, "expect: 1, controlPlanes: 1", "expect: 2, controlPlanes: 1", []string{
-			"4:1: spec.discovery: is missing (2 servers must find each other: - static: [10.99.14.9, 10.99.14.11], private addresses of founding servers)",
-			"9:5: spec.static: describes 1 server, but 2 servers are expected (describe every server that gets this user-data)",
+			"4:1: spec.discovery: is missing (required for 2 servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11])",
+			"9:5: spec.static: describes 1 server, but 2 servers are expected (add an entry for every server that receives this user-data)",
 		}},
 		{"static, none", staticFile, "  platform: static", "  platform: static\n  discovery: [{}]", []string{
 			"7:15: spec.discovery[0].static: is missing (for example static: [10.99.14.9]; or subnet: private, dns: NAME, multicast: true, packetAPI: {…}, eip: true)",
 		}},
 		{"static, gateway", staticFile, "gateway: 10.99.14.8", "gateway: 10.99.14.7", []string{
-			"13:45: spec.static[0].addresses[0].gateway: 10.99.14.7 is not in 10.99.14.8/31, so the server cannot reach it (use the router's address in that subnet, such as 10.99.14.8; and check the prefix length)",
+			"13:45: spec.static[0].addresses[0].gateway: 10.99.14.7 is not in 10.99.14.8/31, so the server cannot reach it (use the router's address in that subnet, such as 10.99.14.8; also check the prefix length)",
 		}},
 		{"static, public only", staticFile, "gateway: 10.99.14.8", "public: true", []string{
-			"13:9: spec.static[0].addresses: all are public, and muster listens on private addresses only (add the private address, or remove public: true from one)",
+			"13:9: spec.static[0].addresses: all addresses are public, but muster only listens on private addresses (add the private address, or remove public: true from one address)",
 		}},
 		{"static, match", staticFile, "{hostname: cp1}", "{hostname: cp1, mac: 52:54}", []string{
 			"9:14: spec.static[0].match: has 2 criteria, expected exactly one (use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true)",
-			`9:35: spec.static[0].match.mac: "52:54" is not a MAC address (for example 52:54:00:12:34:56)`,
+			`9:35: spec.static[0].match.mac: "52:54" is not a valid MAC address (for example 52:54:00:12:34:56)`,
 		}},
 		{"static, neighbours", staticFile, "customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2", "customerAS: 0, peerAS: -1, peerIPs: [169.254.255.1, fe80::1], md5: 12345", []string{
 			"15:24: spec.static[0].bgpNeighbors[0].customerAS: AS 0 is reserved (RFC 7607) (for example 65000)",
-			`15:35: spec.static[0].bgpNeighbors[0].peerAS: -1 is out of range (0 to 4294967295)`,
-			"15:64: spec.static[0].bgpNeighbors[0].peerIPs[1]: fe80::1 and 169.254.255.1 are of different families (write one entry of bgpNeighbors per address family)",
+			`15:35: spec.static[0].bgpNeighbors[0].peerAS: -1 is out of range (must be between 0 and 4294967295)`,
+			"15:64: spec.static[0].bgpNeighbors[0].peerIPs[1]: fe80::1 and 169.254.255.1 are in different address families (use one bgpNeighbors entry per address family)",
 		}},
 		{"static, duplicates", staticFile, "  kubernetes: {", "    - match: {mac: '52:54:00:12:34:56'}\n      id: one\n      hostname: cp1\n      addresses: [{address: 10.99.14.9/31}]\n  kubernetes: {", []string{
-			`17:11: spec.static[1].id: "one" is already used by static[0] (give each server its own)`,
-			`18:17: spec.static[1].hostname: "cp1" is already used by static[0] (give each server its own)`,
-			`19:29: spec.static[1].addresses[0].address: "10.99.14.9" is already used by static[0] (give each server its own)`,
+			`17:11: spec.static[1].id: "one" is already used by static[0] (must be unique for each server)`,
+			`18:17: spec.static[1].hostname: "cp1" is already used by static[0] (must be unique for each server)`,
+			`19:29: spec.static[1].addresses[0].address: "10.99.14.9" is already used by static[0] (must be unique for each server)`,
 		}},
 		{"two entries for one server", staticFile, "  kubernetes:", "    - {match: {mac: 52-54-00-AB-00-01}, id: two, hostname: cp2, addresses: [{address: 10.99.14.11/31}]}\n    - {match: {mac: \"52:54:00:ab:00:01\"}, id: three, hostname: cp3, addresses: [{address: 10.99.14.13/31}]}\n  kubernetes:", []string{
-			`17:21: spec.static[2].match.mac: "52:54:00:ab:00:01" is already used by static[1] (give each server its own)`,
+			`17:21: spec.static[2].match.mac: "52:54:00:ab:00:01" is already used by static[1] (must be unique for each server)`,
 		}},
 		{"chosen by what is unknown", staticFile, "match: {hostname: cp1}", "match: {serial: 7XQ2}", []string{
-			"9:15: spec.static[0].match.serial: unknown key (keys here: hostname, mac, address, all)",
+			"9:15: spec.static[0].match.serial: unknown key (valid keys: hostname, mac, address, all)",
 		}},
 		{"eligible is a server with a wrong name", strings.Replace(staticFile, "controlPlanes: 1", "controlPlanes: 1, eligible: {hostname: cp*}", 1), "hostname: cp1\n", "hostname: cp_1\n", []string{
 			`11:17: spec.static[0].hostname: "cp_1" cannot be a node name: '_' is none of a-z, 0-9, hyphen and dot (for example cp1 or cp1.example.net)`,
 		}},
 		{"static, pods in its subnet", staticFile, "10.99.14.9/31, gateway: 10.99.14.8", "172.16.3.4/24, gateway: 172.16.3.1", []string{
-			"13:21: spec.static[0].addresses[0].address: the subnet of server cp1 172.16.3.0/24 overlaps pod range 172.16.0.0/12, which is the default (set kubernetes.podSubnets to a range that shares no address with others, such as [10.244.0.0/16])",
+			"13:21: spec.static[0].addresses[0].address: server cp1 subnet 172.16.3.0/24 overlaps pod range 172.16.0.0/12, which is the default (set kubernetes.podSubnets to a range that does not overlap any other, such as [10.244.0.0/16])",
 		}},
 		{"static, empty addresses", staticFile, "      addresses:\n        - {address: 10.99.14.9/31, gateway: 10.99.14.8}\n", "      addresses: []\n", []string{
 			"12:7: spec.static[0].addresses: is missing (for example addresses: [{address: 10.99.14.9/31, gateway: 10.99.14.8}])",
 		}},
 		{"EIP twice", good, "    elasticIPs:\n", "    elasticIPs:\n      - {address: 147.75.194.92/32, on: control-planes}\n", []string{
-			"21:19: spec.network.elasticIPs[1].address: Elastic IP 147.75.194.92 overlaps Elastic IP 147.75.194.92, in line 20 (each needs its own address)",
+			"21:19: spec.network.elasticIPs[1].address: Elastic IP 147.75.194.92 overlaps Elastic IP 147.75.194.92, defined on line 20 (use addresses that do not overlap)",
 		}},
 		{"static, no neighbours", staticFile, "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2}\n", "  network: {elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]}\n", []string{
-			"9:5: spec.static: no server has a BGP neighbour to announce the Elastic IPs to (add bgpNeighbors to the servers that may become control planes, or write network.bgp.controlPlane: none)",
+			"9:5: spec.static: no server has a BGP neighbour to announce the Elastic IPs to (add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none)",
 		}},
 		{"no speaker of that name", good, "  network:", "  network:\n    bgp: {controlPlane: kubevip, services: metalb}", []string{
-			`19:25: spec.network.bgp.controlPlane: "kubevip" is not allowed (did you mean kube-vip? allowed: builtin, kube-vip, none)`,
-			`19:44: spec.network.bgp.services: "metalb" is not allowed (did you mean metallb? allowed: none, builtin, metallb, calico, cilium)`,
+			`19:25: spec.network.bgp.controlPlane: unsupported value "kubevip" (did you mean kube-vip? allowed: builtin, kube-vip, none)`,
+			`19:44: spec.network.bgp.services: unsupported value "metalb" (did you mean metallb? allowed: none, builtin, metallb, calico, cilium)`,
 		}},
 		{"kube-vip", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip}", nil},
 		{"kube-vip without an EIP", staticFile, "  kubernetes:", "  network: {bgp: {controlPlane: kube-vip}}\n  kubernetes:", []string{
-			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip has the password in the environment of its pod, visible to anyone who may read pods in kube-system (the built-in speaker keeps it private)",
-			"16:33: spec.network.bgp.controlPlane: kube-vip announces the endpoint, which is not an Elastic IP in this file (make kubernetes.endpoint an Elastic IP: endpoint: IP:6443; or write none)",
+			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
+			"16:33: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
 		}},
 		{"kube-vip and an endpoint of others", good, "    endpoint: 147.75.194.92:6443\n    podSubnets: [172.16.0.0/12]\n    serviceSubnets: [192.168.0.0/16]\n  network:\n", "    endpoint: {address: 'api.example.net:6443', external: true}\n  network:\n    bgp: {controlPlane: kube-vip}\n", []string{
-			"17:25: spec.network.bgp.controlPlane: kube-vip announces the endpoint, which is not an Elastic IP in this file (make kubernetes.endpoint an Elastic IP: endpoint: IP:6443; or write none)",
+			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
 		}},
 		{"kube-vip and two EIPs", good, "    elasticIPs:\n", "    bgp: {controlPlane: kube-vip}\n    elasticIPs:\n      - {address: 147.75.194.93/32, on: control-planes}\n", []string{
-			"22:9: spec.network.elasticIPs[1]: kube-vip announces one address, but there are 2 (keep the endpoint's, or write network.bgp.controlPlane: builtin, which announces all of them)",
+			"22:9: spec.network.elasticIPs[1]: kube-vip can announce only one address, but 2 are configured (keep only the endpoint's address, or set network.bgp.controlPlane: builtin, which announces all of them)",
 		}},
 		{"kube-vip too old", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: ghcr.io/kube-vip/kube-vip:v0.8.10}}", []string{
 			"19:52: spec.network.bgp.kubeVIP.image: kube-vip v0.8.10 keeps announcing the endpoint after the API server has failed (use v1.2.0 or later)",
 		}},
 		{"kube-vip newer than known", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: mirror.example.net:5000/kube-vip:v1.3.0}}", []string{
-			"19:52: warning: spec.network.bgp.kubeVIP.image: kube-vip v1.3.0 is newer than this release of muster supports (muster writes settings for v1.2)",
+			"19:52: warning: spec.network.bgp.kubeVIP.image: kube-vip v1.3.0 is newer than this release of muster supports (muster generates configuration for v1.2)",
 		}},
 		{"kube-vip of no release", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: ghcr.io/kube-vip/kube-vip:latest}}", []string{
-			`19:52: spec.network.bgp.kubeVIP.image: "latest" is not a release of kube-vip, so muster cannot know which settings it reads (use a tag such as v1.2.3, optionally followed by a digest)`,
+			`19:52: spec.network.bgp.kubeVIP.image: "latest" is not a kube-vip release tag, so muster cannot determine which settings it supports (use a tag such as v1.2.3, optionally followed by a digest)`,
 		}},
 		{"kube-vip without a tag", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: ghcr.io/kube-vip/kube-vip}}", []string{
-			`19:52: spec.network.bgp.kubeVIP.image: "ghcr.io/kube-vip/kube-vip" is not an image name with a registry and a tag (for example ghcr.io/kube-vip/kube-vip:v1.2.3)`,
+			`19:52: spec.network.bgp.kubeVIP.image: "ghcr.io/kube-vip/kube-vip" must be an image reference with a registry and a tag (for example ghcr.io/kube-vip/kube-vip:v1.2.3)`,
 		}},
 		{"kube-vip with a digest", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: 'ghcr.io/kube-vip/kube-vip:v1.2.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'}}", nil},
 		{"image of kube-vip without kube-vip", good, "  network:", "  network:\n    bgp: {kubeVIP: {image: ghcr.io/kube-vip/kube-vip:v1.2.3}}", []string{
-			"19:20: spec.network.bgp.kubeVIP: is used with controlPlane: kube-vip only, and it is builtin (remove it, or write controlPlane: kube-vip)",
+			"19:20: spec.network.bgp.kubeVIP: requires controlPlane: kube-vip, but controlPlane is builtin (remove it, or set controlPlane: kube-vip)",
 		}},
 		{"kube-vip and a password that it cannot read", staticFile, "md5: hunter2}\n", "md5: 'hunter:2'}\n  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n", []string{
-			"15:92: spec.static[0].bgpNeighbors[0].md5: the password contains a colon or a comma, which kube-vip cannot read (change it on both ends, or write network.bgp.controlPlane: builtin)",
-			"17:25: spec.network.bgp.controlPlane: kube-vip announces the endpoint, which is not an Elastic IP in this file (make kubernetes.endpoint an Elastic IP: endpoint: IP:6443; or write none)",
+			"15:92: spec.static[0].bgpNeighbors[0].md5: the password contains a colon or a comma, which kube-vip cannot parse (change it on both ends, or set network.bgp.controlPlane: builtin)",
+			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
 		}},
 		{"kube-vip shows the password", staticFile, "  kubernetes: {version: v1.37.0}\n", "  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n  kubernetes: {version: v1.37.0, endpoint: '147.75.194.92:6443'}\n", []string{
-			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip has the password in the environment of its pod, visible to anyone who may read pods in kube-system (the built-in speaker keeps it private)",
+			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
 		}},
 		{"two sessions with one router", staticFile, "md5: hunter2}\n", "md5: hunter2}\n        - {customerAS: 65001, peerAS: 65530, peerIPs: [169.254.255.2]}\n", []string{
 			"16:56: spec.static[0].bgpNeighbors[1].peerIPs[0]: 169.254.255.2 is already a neighbour in spec.static[0].bgpNeighbors[0].peerIPs[1] (remove one of them: a router accepts one session per server)",
 		}},
 		{"pools", good, "  network:", "  network:\n    bgp: {services: metallb}\n    loadBalancer:\n      pools:\n        - {name: public, addresses: [147.75.40.8/29, 2604:1380:1::/64]}\n        - {name: global, addresses: [147.75.40.16/32], manual: true}", nil},
 		{"services without a pool", good, "  network:", "  network:\n    bgp: {services: calico}", []string{
-			"18:3: spec.network.loadBalancer.pools: is missing (network.bgp.services: calico has nothing to announce: pools: [{name: public, addresses: [147.75.40.8/29]}])",
+			"18:3: spec.network.loadBalancer.pools: is missing (network.bgp.services: calico requires at least one pool, for example pools: [{name: public, addresses: [147.75.40.8/29]}])",
 		}},
 		{"pools without services", good, "  network:", "  network:\n    loadBalancer: {pools: [{name: public, addresses: [147.75.40.8/29]}]}", []string{
-			"19:27: spec.network.loadBalancer.pools: nothing assigns these addresses to Services or announces them (write network.bgp.services: builtin, or remove the pools)",
+			"19:27: spec.network.loadBalancer.pools: no speaker is configured to assign and announce these addresses (set network.bgp.services: builtin, or remove the pools)",
 		}},
 		{"namespace without services", good, "  network:", "  network:\n    bgp: {namespace: metallb-system}", []string{
-			"19:22: spec.network.bgp.namespace: is the namespace of a speaker that you install, and services is none (remove it, or write services: metallb, calico or cilium)",
+			"19:22: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but services is none (remove it, or set services: metallb, calico or cilium)",
 		}},
 		{"services where every server is a control plane", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", []string{
-			"17:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, and MetalLB skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (write spec.servers.workloads: all)",
+			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"services where every server announces the EIP", strings.Replace(good, "expect: 5", "expect: 3", 1), "  network:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}", []string{
-			"19:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, where builtin holds the sessions with the routers (raise spec.servers.expect above controlPlanes)",
+			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, where builtin holds the BGP sessions (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools, wrong", good, "  network:", "  network:\n    bgp: {services: cilium, namespace: Kube_System}\n    loadBalancer:\n      pools:\n        - {name: Public, addresses: [147.75.40.9/29, 169.254.255.0/24, 11.0.0.0/8]}\n        - {name: a, addresses: []}\n        - {name: a, addresses: [fe80::/64]}", []string{
-			`19:40: spec.network.bgp.namespace: "Kube_System" is not a DNS label (use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp)`,
-			`22:18: spec.network.loadBalancer.pools[0].name: "Public" is not a DNS label (use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp)`,
-			"22:38: spec.network.loadBalancer.pools[0].addresses[0]: 147.75.40.9/29 has host bits set (write 147.75.40.8/29)",
+			`19:40: spec.network.bgp.namespace: "Kube_System" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
+			`22:18: spec.network.loadBalancer.pools[0].name: "Public" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
+			"22:38: spec.network.loadBalancer.pools[0].addresses[0]: 147.75.40.9/29 has host bits set (use 147.75.40.8/29)",
 			"22:54: spec.network.loadBalancer.pools[0].addresses[1]: 169.254.255.0/24 cannot be announced (use a range that the routers route to the servers)",
-			"22:72: spec.network.loadBalancer.pools[0].addresses[2]: 11.0.0.0/8 is too wide for a pool (use a /12 or narrower)",
+			"22:72: spec.network.loadBalancer.pools[0].addresses[2]: 11.0.0.0/8 is too large for a pool (use a /12 or smaller)",
 			"23:21: spec.network.loadBalancer.pools[1].addresses: is missing (for example addresses: [147.75.40.8/29])",
-			`24:18: spec.network.loadBalancer.pools[2].name: "a" is already used by pools[1] (give each pool its own)`,
+			`24:18: spec.network.loadBalancer.pools[2].name: "a" is already used by pools[1] (pool names must be unique)`,
 			"24:33: spec.network.loadBalancer.pools[2].addresses[0]: fe80::/64 cannot be announced (use a range that the routers route to the servers)",
 		}},
 		{"pools overlap", good, "  network:", "  network:\n    bgp: {services: cilium}\n    loadBalancer:\n      pools:\n        - {name: a, addresses: [172.16.1.0/24, 192.168.0.0/24]}\n        - {name: b, addresses: [147.75.194.92/31, 10.99.14.8/29]}\n        - {name: c, addresses: [147.75.194.93/32]}", []string{
-			"12:16: spec.discovery[0].static[0]: discovery address 10.99.14.9 overlaps pool range 10.99.14.8/29, in line 23 (each needs its own address)",
-			"12:28: spec.discovery[0].static[1]: discovery address 10.99.14.11 overlaps pool range 10.99.14.8/29, in line 23 (each needs its own address)",
-			"22:33: spec.network.loadBalancer.pools[0].addresses[0]: pool range 172.16.1.0/24 overlaps pod range 172.16.0.0/12, in line 16 (set kubernetes.podSubnets to a range that shares no address with others, such as [10.244.0.0/16])",
-			"22:48: spec.network.loadBalancer.pools[0].addresses[1]: pool range 192.168.0.0/24 overlaps service range 192.168.0.0/16, in line 17 (set kubernetes.serviceSubnets to a range that shares no address with others, such as [10.96.0.0/16])",
-			"23:33: spec.network.loadBalancer.pools[1].addresses[0]: pool range 147.75.194.92/31 overlaps Elastic IP 147.75.194.92, in line 26 (each needs its own address)",
-			"24:33: spec.network.loadBalancer.pools[2].addresses[0]: pool range 147.75.194.93 overlaps pool range 147.75.194.92/31, in line 23 (each needs its own address)",
+			"12:16: spec.discovery[0].static[0]: discovery address 10.99.14.9 overlaps pool range 10.99.14.8/29, defined on line 23 (use addresses that do not overlap)",
+			"12:28: spec.discovery[0].static[1]: discovery address 10.99.14.11 overlaps pool range 10.99.14.8/29, defined on line 23 (use addresses that do not overlap)",
+			"22:33: spec.network.loadBalancer.pools[0].addresses[0]: pool range 172.16.1.0/24 overlaps pod range 172.16.0.0/12, defined on line 16 (set kubernetes.podSubnets to a range that does not overlap any other, such as [10.244.0.0/16])",
+			"22:48: spec.network.loadBalancer.pools[0].addresses[1]: pool range 192.168.0.0/24 overlaps service range 192.168.0.0/16, defined on line 17 (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [10.96.0.0/16])",
+			"23:33: spec.network.loadBalancer.pools[1].addresses[0]: pool range 147.75.194.92/31 overlaps Elastic IP 147.75.194.92, defined on line 26 (use addresses that do not overlap)",
+			"24:33: spec.network.loadBalancer.pools[2].addresses[0]: pool range 147.75.194.93 overlaps pool range 147.75.194.92/31, defined on line 23 (use addresses that do not overlap)",
 		}},
 		{"pools and the subnets of servers", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [10.99.14.8/32]}, {name: b, addresses: [10.99.14.9/32]}]}\n  kubernetes:", []string{
-			"13:21: spec.static[0].addresses[0].address: the subnet of server cp1 10.99.14.8/31 overlaps pool range 10.99.14.9, in line 18 (each needs its own address)",
-			"17:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, and MetalLB skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (write spec.servers.workloads: all)",
+			"13:21: spec.static[0].addresses[0].address: server cp1 subnet 10.99.14.8/31 overlaps pool range 10.99.14.9, defined on line 18 (use addresses that do not overlap)",
+			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"Calico on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: calico}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium beside our own speaker", staticFile, "  kubernetes:", "  network:\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", []string{
-			"18:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, where builtin holds the sessions with the routers (raise spec.servers.expect above controlPlanes)",
+			"18:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, where builtin holds the BGP sessions (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools without a neighbour of the family", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29, 2604:1380:1::/64]}]}\n  kubernetes:", []string{
-			"17:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, and MetalLB skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (write spec.servers.workloads: all)",
-			"18:66: spec.network.loadBalancer.pools[0].addresses[1]: no server has an IPv6 neighbour to announce 2604:1380:1::/64 to (add an entry with IPv6 peerIPs to bgpNeighbors of the servers that announce it)",
+			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
+			"18:66: spec.network.loadBalancer.pools[0].addresses[1]: no server has an IPv6 neighbour to announce 2604:1380:1::/64 to (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
 		}},
 		{"services without any neighbour", staticFile, "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2}\n", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n", []string{
-			"9:5: spec.static: no server has a BGP neighbour to announce the pools to (add bgpNeighbors to the servers that announce Services, or write network.bgp.services: none)",
-			"15:21: warning: spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, and MetalLB skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (write spec.servers.workloads: all)",
+			"9:5: spec.static: no server has a BGP neighbour to announce the pools to (add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none)",
+			"15:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"EIP without a neighbour of the family", staticFile, "  kubernetes:", "  network: {elasticIPs: [{address: '2604:1380:1::92/128', on: control-planes}]}\n  kubernetes:", []string{
-			"16:36: spec.network.elasticIPs[0].address: no server has an IPv6 neighbour to announce 2604:1380:1::92/128 to (add an entry with IPv6 peerIPs to bgpNeighbors of the servers that announce it)",
+			"16:36: spec.network.elasticIPs[0].address: no server has an IPv6 neighbour to announce 2604:1380:1::92/128 to (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
 		}},
 		{"firewall", good, "  network:", "  network:\n    firewall: {mode: on, trusted: [198.18.0.0/15], apiServerFrom: [185.1.2.0/24, '2a02::/16'], allow: [{port: 30443, from: [0.0.0.0/0, '::/0']}, {port: 30000, through: 32767, from: [185.1.2.3/32]}, {port: 9760, from: [185.1.2.3/32]}, {port: 2379, through: 2380, from: [185.1.2.3/32]}]}", nil},
 		{"firewall off", good, "  network:", "  network:\n    firewall: {mode: off}", nil},
 		{"firewall off, and what only an active one reads", good, "  network:", "  network:\n    firewall: {mode: off, trusted: [198.18.0.0/15], apiServerFrom: [185.1.2.0/24], allow: [{port: 30443, from: [0.0.0.0/0]}]}", []string{
-			"19:36: spec.network.firewall.trusted: is used only while the firewall is on or auto, and it is off (remove it, or write mode: on)",
-			"19:68: spec.network.firewall.apiServerFrom: is used only while the firewall is on or auto, and it is off (remove it, or write mode: on)",
-			"19:91: spec.network.firewall.allow: is used only while the firewall is on or auto, and it is off (remove it, or write mode: on)",
+			"19:36: spec.network.firewall.trusted: cannot be set when the firewall mode is off (remove it, or set mode: on)",
+			"19:68: spec.network.firewall.apiServerFrom: cannot be set when the firewall mode is off (remove it, or set mode: on)",
+			"19:91: spec.network.firewall.allow: cannot be set when the firewall mode is off (remove it, or set mode: on)",
 		}},
 		{"firewall on, as PyYAML writes it", good, "  network:", "  network:\n    firewall: {mode: true}", nil},
 		{"firewall that trusts everybody", good, "  network:", "  network:\n    firewall: {trusted: [0.0.0.0/0]}", []string{
-			"19:26: spec.network.firewall.trusted[0]: 0.0.0.0/0 matches every address: the firewall would protect nothing (write mode: off, or name the ranges of your servers)",
+			"19:26: spec.network.firewall.trusted[0]: 0.0.0.0/0 matches every address, which effectively disables the firewall (set mode: off, or list your servers' ranges)",
 		}},
 		{"firewall with host bits", good, "  network:", "  network:\n    firewall: {apiServerFrom: [185.1.2.3/24]}", []string{
-			"19:32: spec.network.firewall.apiServerFrom[0]: 185.1.2.3/24 has host bits set (write 185.1.2.0/24, or 185.1.2.3/32 for the one address)",
+			"19:32: spec.network.firewall.apiServerFrom[0]: 185.1.2.3/24 has host bits set (use 185.1.2.0/24, or 185.1.2.3/32 for a single address)",
 		}},
 		{"firewall and the API server without an endpoint", staticFile, "  kubernetes:", "  network: {firewall: {apiServerFrom: [185.1.2.0/24]}}\n  kubernetes:", []string{
 			"16:39: spec.network.firewall.apiServerFrom: has no effect without an endpoint (remove it, or open port 6443 with network.firewall.allow)",
 		}},
 		{"firewall opens what is not guarded", good, "  network:", "  network:\n    firewall: {allow: [{port: 22, from: [185.1.2.0/24]}, {port: 32000, through: 32768, from: [185.1.2.0/24]}]}", []string{
-			"19:31: spec.network.firewall.allow[0].port: port 22 is not protected by the firewall, so it needs no rule (the protected ports are 6443, 10250, 2379 to 2381, those of spec.ports, and 30000 to 32767)",
-			"19:65: spec.network.firewall.allow[1].port: port 32768 is not protected by the firewall, so it needs no rule (the protected ports are 6443, 10250, 2379 to 2381, those of spec.ports, and 30000 to 32767)",
+			"19:31: spec.network.firewall.allow[0].port: port 22 is not protected by the firewall, so it needs no rule (the protected ports are 6443, 10250, 2379 to 2381, the ports in spec.ports, and 30000 to 32767)",
+			"19:65: spec.network.firewall.allow[1].port: port 32768 is not protected by the firewall, so it needs no rule (the protected ports are 6443, 10250, 2379 to 2381, the ports in spec.ports, and 30000 to 32767)",
 		}},
 		{"firewall opens backwards, to nobody", good, "  network:", "  network:\n    firewall: {allow: [{port: 30443, through: 30400, from: [185.1.2.0/24]}, {port: 30443}]}", []string{
-			"19:47: spec.network.firewall.allow[0].through: 30400 is lower than the first port, 30443 (write the last port of the range)",
+			"19:47: spec.network.firewall.allow[0].through: 30400 is lower than the first port, 30443 (use the last port of the range)",
 			"19:77: spec.network.firewall.allow[1].from: is missing (for example from: [0.0.0.0/0])",
 		}},
 		{"empty file", good, good, "", []string{
-			"1:1: the file is empty (`userdata init NAME` writes a cluster file to start from)",
+			"1:1: the file is empty (create a cluster file with `userdata init NAME`)",
 		}},
 	}
 }

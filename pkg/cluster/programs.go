@@ -48,7 +48,7 @@ func (c Cluster) LockedPrograms() []Pin {
 // programs checks the pins that a revision has. Only `bootstrap apply` puts them there.
 func (v *validator) programs(revision bool) {
 	if _, present := v.values["programs"]; present && !revision {
-		v.errorf("programs", "remove it here: `userdata lock` pins them in the lock file, and `bootstrap apply` adds them to the revision", "does not belong in the cluster file")
+		v.errorf("programs", "remove it; `userdata lock` pins them in the lock file, and `bootstrap apply` adds them to the revision", "must not be set in the cluster file")
 		return
 	}
 	seen := map[string]bool{}
@@ -56,13 +56,13 @@ func (v *validator) programs(revision bool) {
 		at := index("programs", i)
 		v.pin(at, p)
 		if !slices.Contains(KubernetesPrograms, p.Name) && !strings.HasPrefix(p.Name, ImageArtifact("")) {
-			v.errorf(at+".name", "remove it", "%q is no program of Kubernetes and no archive of images", abbreviate(p.Name))
+			v.errorf(at+".name", "remove it", "%q is neither a Kubernetes binary nor an image archive", abbreviate(p.Name))
 		}
 		if !releaseWord.MatchString(p.Version) {
-			v.errorf(at+".version", "for example v1.36.8", "%q is not a release", abbreviate(p.Version))
+			v.errorf(at+".version", "for example v1.36.8", "%q is not a valid version", abbreviate(p.Version))
 		}
 		if key := p.Name + " " + p.Version; seen[key] {
-			v.errorf(at+".name", "keep one of them", "%s is there twice", key)
+			v.errorf(at+".name", "keep one of them", "%s is listed twice", key)
 		} else {
 			seen[key] = true
 		}

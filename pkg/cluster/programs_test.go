@@ -26,9 +26,9 @@ func TestPrograms(t *testing.T) {
 		want  []string // words of the problems
 	}{
 		{"an order, beside what runs", []string{"kubeadm v1.36.8", "kubectl v1.36.8", "kubelet v1.36.8", "images-site v1.36.8", "kubeadm v1.36.3", "kubectl v1.36.3", "kubelet v1.36.3"}, nil},
-		{"one twice", []string{"kubeadm v1.36.8", "kubeadm v1.36.8"}, []string{"kubeadm v1.36.8 is there twice"}},
-		{"without a version", []string{"kubeadm"}, []string{`"" is not a release`}},
-		{"something else", []string{"runc v1.4.3"}, []string{`"runc" is no program of Kubernetes`}},
+		{"one twice", []string{"kubeadm v1.36.8", "kubeadm v1.36.8"}, []string{"kubeadm v1.36.8 is listed twice"}},
+		{"without a version", []string{"kubeadm"}, []string{`"" is not a valid version`}},
+		{"something else", []string{"runc v1.4.3"}, []string{`"runc" is neither a Kubernetes binary`}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			c := withPrograms(row.names...)
@@ -66,7 +66,7 @@ func TestPrograms(t *testing.T) {
 			return p
 		},
 	} {
-		if err := Err(parse()); err == nil || !strings.Contains(err.Error(), "programs: does not belong in the cluster file") {
+		if err := Err(parse()); err == nil || !strings.Contains(err.Error(), "programs: must not be set in the cluster file") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

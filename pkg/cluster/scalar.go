@@ -18,7 +18,7 @@ import (
 // scalar decodes one word into v.
 func (d *decoder) scalar(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	if n.Kind != yaml.ScalarNode {
-		d.refuse(n, path, "write one value after the key", "%s, expected %s", describe(n), wanted(v.Type()))
+		d.refuse(n, path, "specify a single value", "expected %s, got %s", wanted(v.Type()), describe(n))
 		return
 	}
 	switch {
@@ -48,27 +48,27 @@ func (d *decoder) text(n *yaml.Node, path string, tag reflect.StructTag, v refle
 	}
 	switch {
 	case n.Tag == "!!int" && strings.HasSuffix(path, ".mac") && sixty(n.Value) != "":
-		d.refuse(n, path, "write \""+sixty(n.Value)+"\", in quotes in that program too", "%s is a number; programs that read YAML 1.1 (Ansible, PyYAML, Ruby) turn digits with colons into one", n.Value)
+		d.refuse(n, path, "use \""+sixty(n.Value)+"\", in quotes; if this file is generated, also quote it in the source", "%s is a number; YAML 1.1 parsers (Ansible, PyYAML, Ruby) convert colon-separated digits to a number", n.Value)
 	case n.Tag == "!!bool" && tag.Get("text") != "":
 		v.SetString(n.Value)
 	case n.Tag == "!!bool" && tag.Get("allowed") != "":
-		d.refuse(n, path, "allowed: "+strings.ReplaceAll(tag.Get("allowed"), " ", ", "), "%s is a boolean, expected text", n.Value)
+		d.refuse(n, path, "allowed: "+strings.ReplaceAll(tag.Get("allowed"), " ", ", "), "%s is a boolean, expected a string", n.Value)
 	case n.Tag == "!!bool":
-		d.refuse(n, path, "quote the word here and where that program reads it", "%s is a boolean, expected text; programs that read YAML 1.1 (Ansible, PyYAML, Ruby) turn yes, no, on and off into one", strings.Trim(shown, `"`))
+		d.refuse(n, path, "quote the value; if this file is generated, also quote it in the source", "%s is a boolean, expected a string; YAML 1.1 parsers (Ansible, PyYAML, Ruby) convert yes, no, on and off to booleans", strings.Trim(shown, `"`))
 	case !isText(n) && n.Style&yaml.TaggedStyle != 0:
-		d.refuse(n, path, "write the text itself, without "+n.Tag, "%s has the tag %s, which only the program that wrote it understands", shown, n.Tag)
+		d.refuse(n, path, "remove the tag "+n.Tag, "%s has the unsupported YAML tag %s", shown, n.Tag)
 	case !isText(n):
-		d.refuse(n, path, "write it in quotes", "%s is %s in YAML, expected text", strings.Trim(shown, `"`), kindOf(n))
+		d.refuse(n, path, "quote the value", "%s is %s in YAML, expected a string", strings.Trim(shown, `"`), kindOf(n))
 	case n.Style == 0 && strings.IndexAny(n.Value, "“”„‘’‚«»") == 0:
-		d.refuse(n, path, "retype the quotes", "%s has typographic quotes, which YAML reads as part of the word", strings.Trim(shown, `"`))
+		d.refuse(n, path, "replace them with straight quotes", "%s has typographic quotes, which YAML treats as part of the value", strings.Trim(shown, `"`))
 	case len(allowed) > 0 && !slices.Contains(allowed, n.Value):
 		hint := "allowed: " + strings.Join(allowed, ", ")
 		if near := nearest(n.Value, allowed); near != "" && len(allowed) > 1 {
 			hint = "did you mean " + near + "? " + hint
 		}
-		d.refuse(n, path, hint, "%s is not allowed", shown)
+		d.refuse(n, path, hint, "unsupported value %s", shown)
 	case n.Value == "" && tag.Get("text") == "":
-		d.refuse(n, path, "give it a value, or remove the key", "has no value")
+		d.refuse(n, path, "set a value, or remove the key", "has no value")
 	default:
 		v.SetString(n.Value)
 	}
@@ -134,18 +134,18 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 	}
 	i, err := strconv.ParseInt(n.Value, 10, 64)
 	if n.Tag == "!!str" && err == nil {
-		d.refuse(n, path, "remove the quotes", "%s is text, expected a whole number", quoted(n))
+		d.refuse(n, path, "remove the quotes", "%s is a string, expected an integer", quoted(n))
 		return
 	}
 	if err == nil && (float64(i) < low || float64(i) > high) {
-		d.refuse(n, path, fmt.Sprintf("%.0f to %.0f", low, high), "%s is out of range", n.Value)
+		d.refuse(n, path, fmt.Sprintf("must be between %.0f and %.0f", low, high), "%s is out of range", n.Value)
 		return
 	} else if err != nil {
-		d.refuse(n, path, "write it in digits", "%s is not a whole number from %.0f to %.0f", quoted(n), low, high)
+		d.refuse(n, path, "use decimal digits", "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
 		return
 	}
 	if octal, err := strconv.ParseInt(n.Value, 8, 64); err == nil && octal != i && strings.HasPrefix(n.Value, "0") {
-		d.add(SeverityWarning, place{n.Line, n.Column}, path, fmt.Sprintf("write %d", i), fmt.Sprintf("%s is %d here, but %d to programs that read YAML 1.1 (Ansible, PyYAML, Ruby)", n.Value, i, octal))
+		d.add(SeverityWarning, place{n.Line, n.Column}, path, fmt.Sprintf("use %d", i), fmt.Sprintf("%s is read as %d by muster, but as %d by YAML 1.1 parsers (Ansible, PyYAML, Ruby)", n.Value, i, octal))
 	}
 	if v.CanInt() {
 		v.SetInt(i)
@@ -157,7 +157,7 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 func (d *decoder) duration(n *yaml.Node, path string, v reflect.Value) {
 	t, err := time.ParseDuration(n.Value)
 	if err != nil {
-		d.refuse(n, path, "write a number with a unit: 90s, 5m, 1h30m", "%s is not a duration", quoted(n))
+		d.refuse(n, path, "use a number with a unit: 90s, 5m, 1h30m", "%s is not a valid duration", quoted(n))
 		return
 	}
 	v.SetInt(int64(t))
@@ -169,15 +169,15 @@ func (d *decoder) address(n *yaml.Node, path string, v reflect.Value) {
 	port, noPort := netip.ParseAddrPort(n.Value)
 	switch {
 	case err != nil && ranged && strings.HasPrefix(path, "spec.discovery[") && isNetwork(n.Value):
-		d.refuse(n, path, "write it as a separate element: - subnet: "+n.Value, "%s is a range, expected one address", quoted(n))
+		d.refuse(n, path, "use a separate element: - subnet: "+n.Value, "%s is a range, expected a single address", quoted(n))
 	case err != nil && ranged:
-		d.refuse(n, path, "write "+before, "%s is a range, expected one address", quoted(n))
+		d.refuse(n, path, "use "+before, "%s is a range, expected a single address", quoted(n))
 	case err != nil && noPort == nil:
-		d.refuse(n, path, "write "+port.Addr().String(), "%s has a port, expected an address only", quoted(n))
+		d.refuse(n, path, "use "+port.Addr().String(), "%s must not include a port", quoted(n))
 	case err != nil:
-		d.refuse(n, path, "for example 10.99.14.9 or fd00::9", "%s is not an IP address", quoted(n))
+		d.refuse(n, path, "for example 10.99.14.9 or fd00::9", "%s is not a valid IP address", quoted(n))
 	case a.Zone() != "" || a.Is4In6():
-		d.refuse(n, path, "write "+a.Unmap().WithZone("").String(), "%s has a zone or embeds an IPv4 address", quoted(n))
+		d.refuse(n, path, "use "+a.Unmap().WithZone("").String(), "%s must not have a zone or be an IPv4-mapped address", quoted(n))
 	default:
 		v.Set(reflect.ValueOf(a))
 	}
@@ -193,13 +193,13 @@ func (d *decoder) prefix(n *yaml.Node, path string, v reflect.Value) {
 	p, err := netip.ParsePrefix(n.Value)
 	switch {
 	case err != nil:
-		hint := "write it in CIDR notation, such as 172.16.0.0/12 or fd00:10::/56"
+		hint := "use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56"
 		if a, err := netip.ParseAddr(n.Value); err == nil {
 			hint = "add the prefix length: " + lengthened(path, a)
 		}
-		d.refuse(n, path, hint, "%s is not an address with a prefix length", quoted(n))
+		d.refuse(n, path, hint, "%s is not a valid CIDR", quoted(n))
 	case p.Addr().Is4In6():
-		d.refuse(n, path, "write it as IPv4", "%s embeds an IPv4 address", quoted(n))
+		d.refuse(n, path, "use IPv4 notation", "%s is an IPv4-mapped address", quoted(n))
 	default:
 		v.Set(reflect.ValueOf(p))
 	}
@@ -210,30 +210,30 @@ func lengthened(path string, a netip.Addr) string {
 	has := func(part string) bool { return strings.Contains(path, part) }
 	switch {
 	case has("spec.static["):
-		return fmt.Sprintf("write %s/%d, or the prefix length of the server's subnet", a, map[bool]int{true: 24, false: 64}[a.Is4()])
+		return fmt.Sprintf("%s/%d, or the prefix length of the server's subnet", a, map[bool]int{true: 24, false: 64}[a.Is4()])
 	case has("Subnets") && a.Is6():
 		return fmt.Sprintf("%s/%d", a, map[bool]int{true: 64, false: 108}[has("podSubnets")])
 	case has("Subnets"): // up to the last bit that is set, as far as Services take it
 		bits := 32 - bits.TrailingZeros32(binary.BigEndian.Uint32(a.AsSlice()))
 		return fmt.Sprintf("%s/%d", a, min(max(bits, 12), 24))
 	}
-	return fmt.Sprintf("%s/%d is a single address", a, a.BitLen())
+	return fmt.Sprintf("%s/%d for a single address", a, a.BitLen())
 }
 
 // unknown reports a key that nothing in t is called, and returns the key that was
 // probably meant, or "".
 func (d *decoder) unknown(kn *yaml.Node, path string, t reflect.Type) string {
 	keys := keysOf(t)
-	hint := "keys here: " + strings.Join(keys, ", ")
+	hint := "valid keys: " + strings.Join(keys, ", ")
 	near := nearest(kn.Value, keys)
 	if kn.Value == "<<" {
-		hint = "write the values out; anchors and merge keys are not supported"
+		hint = "repeat the values instead; anchors and merge keys are not supported"
 	} else if elsewhere := calledElsewhere[kn.Value]; elsewhere != "" {
 		hint = elsewhere
 	} else if near != "" {
 		hint = "did you mean " + near + "?"
 	} else if right := pathOf(kn.Value, reflect.TypeFor[Cluster](), ""); right != "" && path != "metadata" { // where people write what objects of Kubernetes have
-		hint = "it belongs at " + right + "; " + hint
+		hint = "move it to " + right + "; " + hint
 	}
 	d.add(SeverityError, place{kn.Line, kn.Column}, join(path, abbreviate(kn.Value)), hint, "unknown key")
 	return near
@@ -242,19 +242,19 @@ func (d *decoder) unknown(kn *yaml.Node, path string, t reflect.Type) string {
 // calledElsewhere are keys that people know from other tools or other pages, and
 // what they are here.
 var calledElsewhere = map[string]string{
-	"cloud-provider":       "write kubernetes.cloudProvider: external",
-	"podSubnet":            "write podSubnets: [172.16.0.0/12], a list",
-	"podCIDR":              "write kubernetes.podSubnets: [172.16.0.0/12], a list",
-	"serviceSubnet":        "write serviceSubnets: [192.168.0.0/16], a list",
-	"serviceCIDR":          "write kubernetes.serviceSubnets: [192.168.0.0/16], a list",
-	"controlPlaneEndpoint": "write kubernetes.endpoint: IP:6443",
-	"kubernetesVersion":    "write kubernetes.version: v1.36.3",
-	"clusterName":          "write metadata.name",
-	"replicas":             "write servers.expect, the number of all servers, and servers.controlPlanes, how many of them are control planes",
+	"cloud-provider":       "set kubernetes.cloudProvider: external",
+	"podSubnet":            "set podSubnets: [172.16.0.0/12]",
+	"podCIDR":              "set kubernetes.podSubnets: [172.16.0.0/12]",
+	"serviceSubnet":        "set serviceSubnets: [192.168.0.0/16]",
+	"serviceCIDR":          "set kubernetes.serviceSubnets: [192.168.0.0/16]",
+	"controlPlaneEndpoint": "set kubernetes.endpoint: IP:6443",
+	"kubernetesVersion":    "set kubernetes.version: v1.36.3",
+	"clusterName":          "set metadata.name",
+	"replicas":             "set servers.expect to the total number of servers and servers.controlPlanes to the number of control planes",
 	"workers":              "servers.expect counts all servers; those that do not become control planes are workers",
-	"certificateKey":       "remove it: the agents pass the keys on",
-	"vip":                  "write network.elasticIPs: [{address: IP/32, on: control-planes}] and kubernetes.endpoint: IP:6443",
-	"cni":                  "write spec.addons: [{name: cni, file: FILE}]",
+	"certificateKey":       "remove it; the agents distribute the keys",
+	"vip":                  "set network.elasticIPs: [{address: IP/32, on: control-planes}] and kubernetes.endpoint: IP:6443",
+	"cni":                  "set spec.addons: [{name: cni, file: FILE}]",
 }
 
 // pathOf finds the first place below t where a key is known.
@@ -336,15 +336,15 @@ func isPlain(x any) bool {
 	return false
 }
 
-// describe says what stands at a node, to begin a message with.
+// describe names the value at a node, for the "got" part of a message.
 func describe(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
-		return "is a mapping"
+		return "a mapping"
 	case yaml.SequenceNode:
-		return "is a list"
+		return "a list"
 	}
-	return "is " + quoted(n)
+	return quoted(n)
 }
 
 // quoted shows a scalar's value as it stands, shortened.
@@ -358,7 +358,7 @@ func kindOf(n *yaml.Node) string {
 	case "!!bool":
 		return "a boolean"
 	case "!!null":
-		return "nothing"
+		return "null"
 	case "!!timestamp":
 		return "a date"
 	}
@@ -371,15 +371,15 @@ func wanted(t reflect.Type) string {
 	case t == durationType:
 		return "a duration such as 5m"
 	case t == prefixType:
-		return "an address with a prefix length"
+		return "an address in CIDR notation"
 	case t == addrType:
 		return "an IP address"
 	case t.Kind() == reflect.String:
-		return "text"
+		return "a string"
 	case t.Kind() == reflect.Bool:
 		return "true or false"
 	}
-	return "a whole number"
+	return "an integer"
 }
 
 // abbreviate keeps a value short enough for one line of a terminal.

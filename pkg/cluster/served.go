@@ -22,7 +22,7 @@ func (v *validator) served(beside Beside) {
 		return
 	}
 	if len(data) > MaxBytes {
-		v.errorf(v.largest(), "use url and sha256, or an absolute path in the servers' image", "the cluster file and the files it includes have %d bytes, and servers read at most %d", len(data), MaxBytes)
+		v.errorf(v.largest(), "use url and sha256, or an absolute path in the server image", "the cluster file and the files it includes total %d bytes, which exceeds the limit of %d", len(data), MaxBytes)
 		return
 	}
 	_, problems := parse(v.file, data, true, Beside{Formed: beside.Formed, noLock: beside.noLock})

@@ -16,27 +16,27 @@ func TestOwnServices(t *testing.T) {
 	}{
 		{"all of it", "    bgp: {services: builtin, maxPrefixes: 5}\n    loadBalancer: {class: own, pools: [{name: a, addresses: [147.75.40.8/29]}, {name: b, addresses: [147.75.40.16/29], retired: true}]}\n", nil},
 		{"no pool", "    bgp: {services: builtin}\n", []string{
-			"18:3: spec.network.loadBalancer.pools: is missing (network.bgp.services: builtin has nothing to announce: pools: [{name: public, addresses: [147.75.40.8/29]}])",
+			"18:3: spec.network.loadBalancer.pools: is missing (network.bgp.services: builtin requires at least one pool, for example pools: [{name: public, addresses: [147.75.40.8/29]}])",
 		}},
 		{"a namespace", "    bgp: {services: builtin, namespace: x}\n" + pools, []string{
-			"19:41: spec.network.bgp.namespace: is the namespace of a speaker that you install, and services is builtin (remove it, or write services: metallb, calico or cilium)",
+			"19:41: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but services is builtin (remove it, or set services: metallb, calico or cilium)",
 		}},
 		{"for another speaker", "    bgp: {services: metallb, maxPrefixes: 5}\n    loadBalancer: {class: any, pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n", []string{
-			"19:43: spec.network.bgp.maxPrefixes: is used with services: builtin only, and it is metallb (remove it, or write network.bgp.services: builtin)",
-			"20:27: spec.network.loadBalancer.class: is used with services: builtin only, and it is metallb (remove it, or write network.bgp.services: builtin)",
-			"20:88: spec.network.loadBalancer.pools[0].retired: is used with services: builtin only, and it is metallb (remove it, or write network.bgp.services: builtin)",
+			"19:43: spec.network.bgp.maxPrefixes: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
+			"20:27: spec.network.loadBalancer.class: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
+			"20:88: spec.network.loadBalancer.pools[0].retired: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
 		}},
 		{"every pool is retired", "    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n", []string{
-			"20:27: warning: spec.network.loadBalancer.pools: new Services get no address: every pool is retired (add a pool that is not retired)",
+			"20:27: warning: spec.network.loadBalancer.pools: new Services cannot be assigned an address: every pool is retired (add a pool that is not retired)",
 		}},
 		{"a family without Services", "    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29, '2604:1380:1::/64']}]}\n", []string{
-			"20:66: warning: spec.network.loadBalancer.pools[0].addresses[1]: no Service gets an address of 2604:1380:1::/64: Services of this cluster are IPv4 only (remove it; in a new cluster, add an IPv6 range to serviceSubnets and podSubnets)",
+			"20:66: warning: spec.network.loadBalancer.pools[0].addresses[1]: 2604:1380:1::/64 will not be used: Services in this cluster are IPv4-only (remove it; in a new cluster, add an IPv6 range to serviceSubnets and podSubnets)",
 		}},
 		{"no prefix at all", "    bgp: {services: builtin, maxPrefixes: 0}\n" + pools, []string{
-			"19:43: spec.network.bgp.maxPrefixes: with 0 nothing could be announced (write how many your routers accept from one server, or remove it)",
+			"19:43: spec.network.bgp.maxPrefixes: invalid value 0: must be at least 1 (set the number of prefixes that your routers accept per server, or remove it)",
 		}},
 		{"prefixes for Elastic IPs only", "    bgp: {services: builtin, maxPrefixes: 1}\n" + pools, []string{
-			"19:43: spec.network.bgp.maxPrefixes: nothing is left for Services: routers accept 1 from one server, and the Elastic IPs take 1 (raise it above 1 if your routers accept more, or remove an Elastic IP)",
+			"19:43: spec.network.bgp.maxPrefixes: no prefixes are left for Services: routers accept 1 per server, and the Elastic IPs use 1 (raise it above 1 if your routers accept more, or remove an Elastic IP)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestOwnServices(t *testing.T) {
 
 // Where every server is a control plane, Services need those that run pods.
 func TestServicesOnControlPlanes(t *testing.T) {
-	const skipped = `spec.network.bgp.services: no server announces Services until a worker joins: every one is a control plane, and muster skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers`
+	const skipped = `spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and muster skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers`
 	for workloads, want := range map[string]string{"workers": skipped, "all": ""} {
 		file := strings.Replace(good, "expect: 5", "expect: 3\n    workloads: "+workloads, 1)
 		file = strings.Replace(file, "  network:\n", "  network:\n    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: public, addresses: [147.75.40.8/29]}]}\n", 1)

@@ -73,26 +73,26 @@ func (v *validator) snapshots() {
 	s := v.Spec.Upkeep.Snapshots
 	given := func(key string) bool { _, there := v.values[at+key]; return there && v.fine(at+key) }
 	if given(".every") && (s.Every < time.Minute || s.Every > 168*time.Hour) {
-		v.errorf(at+".every", "1m to 168h, the default is 6h", "%s is out of range", s.Every)
+		v.errorf(at+".every", "must be between 1m and 168h; the default is 6h", "%s is out of range", s.Every)
 	}
 	if given(".keep") && (s.Keep < 1 || s.Keep > 1000) {
-		v.errorf(at+".keep", "1 to 1000, the default is 28", "%d is out of range", s.Keep)
+		v.errorf(at+".keep", "must be between 1 and 1000; the default is 28", "%d is out of range", s.Keep)
 	}
 	if given(".copies") && (s.Copies < 1 || s.Copies > 10) {
-		v.errorf(at+".copies", "1 to 10, the default is 2", "%d is out of range", s.Copies)
+		v.errorf(at+".copies", "must be between 1 and 10; the default is 2", "%d is out of range", s.Copies)
 	}
 	for i, r := range s.Recipients {
 		if _, err := age.ParseX25519Recipient(r); err != nil { // not shown: it may be the private one
-			v.errorf(index(at+".recipients", i), "age-keygen -y FILE prints it; it begins with age1", "is not a public key of age")
+			v.errorf(index(at+".recipients", i), "print it with age-keygen -y FILE; it begins with age1", "is not a valid age recipient")
 		} else if r == exampleRecipient {
-			v.warnf(index(at+".recipients", i), "make your own with age-keygen", "is the key of the manual's example, so you could not open the snapshots")
+			v.warnf(index(at+".recipients", i), "generate your own with age-keygen", "is the example recipient from the documentation, so you would not be able to decrypt the snapshots")
 		}
 	}
 	if s.S3 == (S3{}) {
 		return
 	}
 	if len(s.Recipients) == 0 {
-		v.errorf(at+".s3", "add recipients, with a public key from age-keygen", "nobody could open these snapshots once the control planes are lost")
+		v.errorf(at+".s3", "add recipients, with a public key from age-keygen", "without recipients, these snapshots cannot be decrypted if the control planes are lost")
 	}
 	v.s3(at+".s3", s.S3)
 }
@@ -107,53 +107,53 @@ var (
 
 func (v *validator) s3(at string, s S3) {
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "is not an http or https URL without user and query")
+		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "must be an http or https URL with no credentials or query")
 	} else {
 		v.s3Endpoint(at, s, u)
 	}
 	if strings.Contains(s.Endpoint, ".amazonaws.com") && s.Region == "" {
-		v.missing(at+".region", "AWS needs that of the bucket, such as eu-central-1")
+		v.missing(at+".region", "AWS requires the bucket's region, such as eu-central-1")
 	}
 	if s.Bucket == "" {
-		v.errorf(at, "add bucket, and leave its name out of the endpoint", "names no bucket")
+		v.errorf(at, "set bucket, and omit the bucket name from the endpoint", "no bucket is specified")
 	} else if strings.Contains(s.Bucket, "/") {
-		v.errorf(at+".bucket", "write only the bucket here, and the folder as prefix", "%q is not the name of a bucket", abbreviate(s.Bucket))
+		v.errorf(at+".bucket", "specify only the bucket name, and set prefix to the folder", "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if !bucketName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "3 to 63 letters, digits, dots and hyphens", "%q is not the name of a bucket", abbreviate(s.Bucket))
+		v.errorf(at+".bucket", "use 3 to 63 letters, digits, dots and hyphens", "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if s.Addressing == S3Virtual && !lowercaseName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "use addressing: path", "%q cannot be part of a host name", s.Bucket)
+		v.errorf(at+".bucket", "use addressing: path", "%q cannot be used in a hostname", s.Bucket)
 	}
 	if s.Prefix != "" && (len(s.Prefix) > 512 || !keyPrefix.MatchString(s.Prefix)) {
-		v.errorf(at+".prefix", "letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
+		v.errorf(at+".prefix", "use letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
 	}
 	if s.CA != "" && (strings.Contains(s.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA))) {
-		v.errorf(at+".ca", "write ca: | and paste the CA's certificate below it, indented further than ca", "must be PEM certificates, without a private key")
+		v.errorf(at+".ca", "use ca: | and paste the CA certificate below it, indented further than ca", "must be PEM certificates, without a private key")
 	}
 	switch {
 	case s.SecretName == "" && (s.AccessKeyID == "" || s.SecretAccessKey == ""):
-		v.errorf(at, "use a key that may only upload", "needs secretName, or accessKeyID and secretAccessKey")
+		v.errorf(at, "use credentials that only allow uploads", "requires either secretName, or accessKeyID and secretAccessKey")
 	case s.SecretName == "":
 	case s.AccessKeyID != "" || s.SecretAccessKey != "":
-		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with a key in the cluster file")
+		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with credentials in the cluster file")
 	case len(s.SecretName) > 253 || !lowercaseName.MatchString(s.SecretName): // not shown: it may be the key itself
-		v.errorf(at+".secretName", "lowercase letters, digits, dots and hyphens; the namespace is always kube-system", "is not the name of a Secret")
+		v.errorf(at+".secretName", "use lower-case letters, digits, dots and hyphens; the namespace is always kube-system", "is not a valid Secret name")
 	}
 }
 
 // s3Endpoint only warns of a bucket in the endpoint: a host may well be named like its bucket,
 // and existing clusters keep their objects where they are.
 func (v *validator) s3Endpoint(at string, s S3, u *url.URL) {
-	const twice = "seems to contain the bucket, which muster adds again: objects would be stored below %s/"
+	const twice = "appears to contain the bucket name, which muster also appends, so objects would be stored under %s/"
 	_, err := netip.ParseAddr(u.Hostname())
 	switch inHost := strings.HasPrefix(u.Host, s.Bucket+"."); {
 	case s.Addressing == S3Virtual && err == nil:
-		v.errorf(at+".addressing", "use addressing: path", "virtual needs a host name in the endpoint, not an IP address")
+		v.errorf(at+".addressing", "use addressing: path", "virtual addressing requires a hostname in the endpoint, not an IP address")
 	case s.Addressing == S3Virtual && inHost:
-		v.warnf(at+".endpoint", "remove the bucket from it", "seems to contain the bucket, which muster adds to the host name again")
+		v.warnf(at+".endpoint", "remove the bucket name", "appears to contain the bucket name, which muster also prepends to the hostname")
 	case s.Addressing == "" && inHost:
-		v.warnf(at+".endpoint", "remove the bucket from it and set addressing: virtual; if that is the service's own name, set addressing: path", twice, s.Bucket)
+		v.warnf(at+".endpoint", "remove the bucket name and set addressing: virtual; if this is the service's actual hostname, set addressing: path", twice, s.Bucket)
 	case s.Bucket != "" && slices.Contains(strings.Split(u.Path, "/"), s.Bucket):
-		v.warnf(at+".endpoint", "remove the bucket from it; for a folder in the bucket, set prefix", twice, s.Bucket)
+		v.warnf(at+".endpoint", "remove the bucket name; for a folder in the bucket, set prefix", twice, s.Bucket)
 	}
 	if s.CA != "" && u.Scheme == "http" {
 		v.warnf(at+".ca", "use an https endpoint", "has no effect with http")

@@ -16,7 +16,7 @@ import (
 func (d *decoder) syntax(data []byte) {
 	for i, l := range strings.Split(string(data), "\n") {
 		if strings.HasPrefix(l, "```") {
-			d.add(SeverityError, place{i + 1, 1}, "", "remove the lines with ```", "this is a Markdown fence, perhaps copied from a chat")
+			d.add(SeverityError, place{i + 1, 1}, "", "remove the lines with ```", "found a Markdown code fence, possibly copied from a chat")
 			return
 		}
 	}
@@ -41,7 +41,7 @@ func mistake(data []byte) (at place, message, hint string) {
 			return place{i + 1, tab + 1}, "the indentation contains a tab, which YAML does not allow", "indent with spaces, two per level"
 		}
 	}
-	line, above := lines[stop-1], "the one above"
+	line, above := lines[stop-1], "the previous line"
 	for i := stop - 2; i >= 0; i-- {
 		if text := strings.TrimSpace(lines[i]); text != "" && text[0] != '#' {
 			if i < stop-2 {
@@ -56,16 +56,16 @@ func mistake(data []byte) (at place, message, hint string) {
 	case strings.Contains(said.text, "exceeded max depth"):
 		said.text = fmt.Sprintf("nested more than %d levels deep", maxDepth)
 	case said.text == "found unexpected end of stream":
-		hint = "close the quote that opens in this line"
+		hint = "close the quote that opens on this line"
 	case begins != nil && needsQuotes.MatchString(said.text):
 		at.col = utf8.RuneCountInString(line[:begins[2]]) + 1
-		hint = "a value that begins with " + line[begins[2]:begins[3]] + " needs quotes"
+		hint = "a value that begins with " + line[begins[2]:begins[3]] + " must be quoted"
 	case said.unfinished() && said.line < stop && indent(line) <= indent(lines[said.line-1]):
-		at.line, hint = said.line, "close the bracket that opens in this line"
+		at.line, hint = said.line, "close the bracket that opens on this line"
 	case said.unfinished():
 		hint = "check the commas, quotes and brackets of this line and " + above
 	}
-	return at, "this is not YAML: " + said.text, hint
+	return at, "invalid YAML: " + said.text, hint
 }
 
 func indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }

@@ -22,20 +22,20 @@ func TestGuiltyLine(t *testing.T) {
 	for _, row := range []struct {
 		name    string
 		mistake func(line string) string
-		hint    string // besides that to check this line and the one above
+		hint    string // besides that to check this line and the previous line
 	}{
 		{"one space too many", func(line string) string { return " " + line }, ""},
 		{"one space too few", func(line string) string { return strings.TrimPrefix(line, " ") }, ""},
 		{"no colon", func(line string) string { return strings.Replace(line, ":", "", 1) }, ""},
 		{"no bracket opens", func(line string) string { return strings.NewReplacer("[", "", "{", "").Replace(line) }, ""},
-		{"a bracket stays open", func(line string) string { return strings.NewReplacer("]", "", "}", "").Replace(line) }, "close the bracket that opens in this line"},
-		{"a quote stays open", func(line string) string { return strings.Replace(line, ": ", `: "`, 1) }, "close the quote that opens in this line"},
-		{"an asterisk", value("*cp"), "a value that begins with * needs quotes"},
-		{"an asterisk and a dot", value("*.example.net"), "a value that begins with * needs quotes"},
-		{"an at sign", value("@cp"), "a value that begins with @ needs quotes"},
-		{"a percent sign", value("%cp"), "a value that begins with % needs quotes"},
-		{"a backtick", value("`cp`"), "a value that begins with ` needs quotes"},
-		{"a comparison", value(">=1.30"), "a value that begins with >= needs quotes"},
+		{"a bracket stays open", func(line string) string { return strings.NewReplacer("]", "", "}", "").Replace(line) }, "close the bracket that opens on this line"},
+		{"a quote stays open", func(line string) string { return strings.Replace(line, ": ", `: "`, 1) }, "close the quote that opens on this line"},
+		{"an asterisk", value("*cp"), "a value that begins with * must be quoted"},
+		{"an asterisk and a dot", value("*.example.net"), "a value that begins with * must be quoted"},
+		{"an at sign", value("@cp"), "a value that begins with @ must be quoted"},
+		{"a percent sign", value("%cp"), "a value that begins with % must be quoted"},
+		{"a backtick", value("`cp`"), "a value that begins with ` must be quoted"},
+		{"a comparison", value(">=1.30"), "a value that begins with >= must be quoted"},
 	} {
 		found := 0
 		for i, line := range good {
@@ -44,12 +44,12 @@ func TestGuiltyLine(t *testing.T) {
 				continue
 			}
 			_, problems := Parse("c.yaml", []byte(strings.Join(lines, "\n")))
-			if len(problems) == 0 || !strings.Contains(problems[0].Message, "not YAML") {
+			if len(problems) == 0 || !strings.Contains(problems[0].Message, "invalid YAML") {
 				continue
 			}
 			found++
 			p := problems[0]
-			names := p.Line == i+1 || p.Line == i+2 && strings.HasSuffix(p.Hint, "and the one above") || strings.HasSuffix(p.Hint, fmt.Sprintf(" and line %d", i+1))
+			names := p.Line == i+1 || p.Line == i+2 && strings.HasSuffix(p.Hint, "and the previous line") || strings.HasSuffix(p.Hint, fmt.Sprintf(" and line %d", i+1))
 			if !names || p.Hint != row.hint && !strings.HasPrefix(p.Hint, "check the indentation") {
 				t.Errorf("%s in line %d, %q: %s", row.name, i+1, lines[i], p)
 			}

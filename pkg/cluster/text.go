@@ -65,12 +65,12 @@ func (d *decoder) saved(data []byte) {
 	}
 	data, marked := bytes.CutPrefix(data, []byte(bom))
 	if marked {
-		d.add(SeverityWarning, place{1, 1}, "", utf8Alone, "the file begins with a byte order mark, which other programs may read as part of the first word")
+		d.add(SeverityWarning, place{1, 1}, "", utf8Alone, "the file begins with a byte order mark, which other programs may treat as part of the first key")
 	}
 	if at := bytes.IndexByte(data, '\r'); at >= 0 {
 		lines := bytes.Split(data[:at], []byte("\n"))
 		d.add(SeverityWarning, place{len(lines), utf8.RuneCount(lines[len(lines)-1]) + 1}, "",
-			"save it with Unix line endings", "the file has Windows line endings, which other programs may read as part of the last word")
+			"save it with Unix line endings", "the file has Windows line endings, which other programs may treat as part of a value")
 	}
 }
 
@@ -187,15 +187,15 @@ func (o odd) wrong(quoted bool) (message, hint string) {
 	r := o.r
 	switch {
 	case r == utf8.RuneError && o.size == 1:
-		return "a byte that is not valid UTF-8", "save the file as UTF-8"
+		return "invalid UTF-8 byte", "save the file as UTF-8"
 	case r < ' ' && r != '\t' || r >= 0x7f && r <= 0x9f && r != '\u0085' || r == 0xfffe || r == 0xffff:
-		return fmt.Sprintf("a control character (U+%04X)", r), "remove it; is this a text file?"
+		return fmt.Sprintf("unexpected control character (U+%04X)", r), "remove it, and check that this is a text file"
 	case quoted:
 		return "", ""
 	case r == '\u0085' || r == '\u2028' || r == '\u2029' || r >= '\u200b' && r <= '\u200f' || r == '\ufeff':
-		return fmt.Sprintf("an invisible character (U+%04X), perhaps copied from a web page", r), "remove it"
+		return fmt.Sprintf("unexpected invisible character (U+%04X), possibly copied from a web page", r), "remove it"
 	case r == '\u00a0' || r >= '\u2000' && r <= '\u200a' || r == '\u202f' || r == '\u3000':
-		return fmt.Sprintf("an invisible character (U+%04X), perhaps copied from a web page", r), "retype the space"
+		return fmt.Sprintf("unexpected invisible character (U+%04X), possibly copied from a web page", r), "replace it with a regular space"
 	}
 	return "", ""
 }

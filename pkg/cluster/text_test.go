@@ -103,7 +103,7 @@ func TestInvisibleCharacters(t *testing.T) {
 				t.Errorf("%U: %v", []rune(c), problems)
 				continue
 			}
-			with := map[string]string{"remove it": "", "retype the space": " "}[problems[0].Hint]
+			with := map[string]string{"remove it": "", "replace it with a regular space": " "}[problems[0].Hint]
 			if _, problems := Parse("c.yaml", []byte(strings.Replace(text, c, with, 1))); c != "\u2028" && c != "\u200b" && c != "\ufeff" && len(problems) > 0 {
 				t.Errorf("%U, replaced by %q: %v", []rune(c), with, problems)
 			}
@@ -151,7 +151,7 @@ func TestWhatServersRefuse(t *testing.T) {
 	file := strings.Replace(good, "  network:", "  addons:\n    - name: x\n      file: x.yaml\n  network:", 1)
 	secret := "apiVersion: v1\nkind: Secret\nmetadata: {name: tls}\nstringData: {key: \"-----BEGIN PRIVATE KEY-----\"}\n"
 	for name, row := range map[string]struct{ manifest, want string }{
-		"too large":     {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n" + strings.Repeat("# some comment\n", 80_000), "c.yaml:20:13: spec.addons[0].file: the cluster file and the files it includes have "},
+		"too large":     {"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: x}\n" + strings.Repeat("# some comment\n", 80_000), "c.yaml:20:13: spec.addons[0].file: the cluster file and the files it includes total "},
 		"a private key": {secret, "c.yaml:20:13: spec.addons[0].file: contains a private key"},
 	} {
 		_, problems := ParseBeside("c.yaml", []byte(file), Beside{Read: func(string) ([]byte, error) { return []byte(row.manifest), nil }})
@@ -164,19 +164,19 @@ func TestWhatServersRefuse(t *testing.T) {
 // TestOtherDocuments: a document of another kind gets one sentence.
 func TestOtherDocuments(t *testing.T) {
 	for text, want := range map[string]string{
-		"apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n---\napiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n": "a configuration of kubeadm (InitConfiguration",
-		"apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\nspec: {clusterNetwork: {}}\n":                             "an object of Cluster API (Cluster",
-		"apiVersion: controlplane.cluster.x-k8s.io/v1beta2\nkind: KubeadmControlPlane\n":                                                     "an object of Cluster API (KubeadmControlPlane",
+		"apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n---\napiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\n": "a kubeadm configuration (InitConfiguration",
+		"apiVersion: cluster.x-k8s.io/v1beta2\nkind: Cluster\nmetadata: {name: x}\nspec: {clusterNetwork: {}}\n":                             "a Cluster API object (Cluster",
+		"apiVersion: controlplane.cluster.x-k8s.io/v1beta2\nkind: KubeadmControlPlane\n":                                                     "a Cluster API object (KubeadmControlPlane",
 		"apiVersion: muster/v1alpha1\nkind: Lock\nartifacts: []\n":                                                                           "a lock file",
-		"apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: x}\nspec: {replicas: 1}\n":                                                  "a document of another program (Deployment of apps/v1)",
+		"apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: x}\nspec: {replicas: 1}\n":                                                  "a manifest for another tool (Deployment in apps/v1)",
 		"apiVersion: v1\nkind: Config\nclusters: []\n":                                                                                       "a kubeconfig",
-		"kind: Deployment\nmetadata: {name: x}\nspec: {replicas: 1}\n":                                                                       "a document of another program (Deployment)",
-		"services:\n  web: {image: nginx}\nsecrets: {x: {file: y}}\n":                                                                        "a compose file",
-		"{\n\t\"id\": \"1\",\n\t\"hostname\": \"cp1\",\n\t\"plan\": \"m3\"\n}\n":                                                             "a server's metadata",
-		"{\"ignition\": {\"version\": \"3.4.0\"}}\n":                                                                                         "user-data for Ignition",
+		"kind: Deployment\nmetadata: {name: x}\nspec: {replicas: 1}\n":                                                                       "a manifest for another tool (Deployment)",
+		"services:\n  web: {image: nginx}\nsecrets: {x: {file: y}}\n":                                                                        "a Compose file",
+		"{\n\t\"id\": \"1\",\n\t\"hostname\": \"cp1\",\n\t\"plan\": \"m3\"\n}\n":                                                             "instance metadata",
+		"{\"ignition\": {\"version\": \"3.4.0\"}}\n":                                                                                         "user-data in Ignition format",
 		"<html>\n<head><meta content=\"0; url=/login\"></head>\n<body>Sign in: here</body>\n</html>\n":                                       "text",
 		"set -e\necho \"a: b\"\n":    "text",
-		"machine: {}\ncluster: {}\n": "a machine configuration of Talos",
+		"machine: {}\ncluster: {}\n": "a Talos machine configuration",
 		"fruit: apple\n":             "a document with the keys fruit",
 	} {
 		_, problems := Parse("c.yaml", []byte(text))
@@ -187,7 +187,7 @@ func TestOtherDocuments(t *testing.T) {
 	// What is meant as a cluster file is checked as one.
 	for _, head := range []string{"", "apiVersion: muster/v1\nkind: Cluster\n", "apiVersion: v1alpha1\nkind: Cluster\n", "apiVersion: muster.io/v1\nkind: Muster\n"} {
 		_, problems := Parse("c.yaml", []byte(head+good[strings.Index(good, "metadata:"):]))
-		if len(problems) == 0 || strings.Contains(problems[0].Message, "this is") {
+		if len(problems) == 0 || strings.Contains(problems[0].Message, "this is") || strings.Contains(problems[0].Message, "invalid YAML") {
 			t.Errorf("%q: %v", head, problems)
 		}
 	}

@@ -29,10 +29,10 @@ func (v *validator) maxUnavailable() {
 	switch n, percent, valid := u.maxUnavailable(); {
 	case u.MaxUnavailable == "":
 	case !valid:
-		v.errorf(at, "write 1 to 1000, or 1% to 100%; to stop upkeep, set spec.upkeep.paused", "%q is not a number or a percentage of workers", abbreviate(u.MaxUnavailable))
+		v.errorf(at, "use 1 to 1000, or 1% to 100%; to pause upkeep, set spec.upkeep.paused", "%q is not a valid number or percentage of workers", abbreviate(u.MaxUnavailable))
 	case percent && n > 50:
-		v.warnf(at, "50% or less leaves room for the evicted pods", "%d%% of the workers would be drained at once", n)
+		v.warnf(at, "use 50% or less to leave capacity for the evicted pods", "%d%% of the workers would be drained concurrently", n)
 	case !percent && workers > 0 && n > max(1, workers/2):
-		v.warnf(at, "half of the workers or fewer leaves room for the evicted pods", "%d workers would be drained at once, and spec.servers expects %d", n, workers)
+		v.warnf(at, "use at most half of the workers to leave capacity for the evicted pods", "%d workers would be drained concurrently, and spec.servers expects only %d", n, workers)
 	}
 }

@@ -15,7 +15,7 @@ func TestMaxUnavailable(t *testing.T) {
 	}
 	for value, warns := range map[string]bool{"1": false, "50%": false, "51%": true, "500": true} {
 		_, problems := ParseSpec("cluster.yaml", []byte(strings.TrimRight(good, "\n")+"\n  upkeep: {maxUnavailable: "+value+"}\n"), Beside{})
-		if strings.Contains(fmt.Sprint(problems), "drained at once") != warns {
+		if strings.Contains(fmt.Sprint(problems), "drained concurrently") != warns {
 			t.Errorf("%s: %v", value, problems)
 		}
 	}

@@ -45,15 +45,15 @@ func TestWindow(t *testing.T) {
 
 func TestUpkeepIsChecked(t *testing.T) {
 	for text, want := range map[string]string{
-		`window: [{days: [sat, sunday], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sunday" is not a day (allowed: mon, tue, wed, thu, fri, sat, sun)`,
-		`window: [{from: "2am", to: "05:00"}]`:                        `spec.upkeep.window[0].from: "2am" is not a time of day (for example "02:00"; midnight is "00:00")`,
+		`window: [{days: [sat, sunday], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sunday" is not a valid day of the week (allowed: mon, tue, wed, thu, fri, sat, sun)`,
+		`window: [{from: "2am", to: "05:00"}]`:                        `spec.upkeep.window[0].from: "2am" is not a valid time of day (for example "02:00"; midnight is "00:00")`,
 		`window: [{from: "02:00", to: "02:00"}]`:                      "",
-		`window: [{from: "02:00", to: "05:00", zone: Berlin}]`:        `spec.upkeep.window[0].zone: "Berlin" is not a time zone (for example Europe/Berlin, or UTC)`,
-		`snapshots: {keep: 0}`:                                        `spec.upkeep.snapshots.keep: 0 is out of range (1 to 1000, the default is 28)`,
-		`snapshots: {every: 6s}`:                                      `spec.upkeep.snapshots.every: 6s is out of range (1m to 168h, the default is 6h)`,
-		`snapshots: {recipients: [AGE-SECRET-KEY-1X]}`:                `spec.upkeep.snapshots.recipients[0]: is not a public key of age (age-keygen -y FILE prints it; it begins with age1)`,
-		`snapshots: {s3: {endpoint: "https://a.example", bucket: abc, accessKeyID: a, secretAccessKey: b}}`: `spec.upkeep.snapshots.s3: nobody could open these snapshots once the control planes are lost (add recipients, with a public key from age-keygen)`,
-		`reboots: true`: `spec.upkeep.reboots: true is a boolean, expected text (allowed: never, required)`,
+		`window: [{from: "02:00", to: "05:00", zone: Berlin}]`:        `spec.upkeep.window[0].zone: "Berlin" is not a valid time zone (for example Europe/Berlin, or UTC)`,
+		`snapshots: {keep: 0}`:                                        `spec.upkeep.snapshots.keep: 0 is out of range (must be between 1 and 1000; the default is 28)`,
+		`snapshots: {every: 6s}`:                                      `spec.upkeep.snapshots.every: 6s is out of range (must be between 1m and 168h; the default is 6h)`,
+		`snapshots: {recipients: [AGE-SECRET-KEY-1X]}`:                `spec.upkeep.snapshots.recipients[0]: is not a valid age recipient (print it with age-keygen -y FILE; it begins with age1)`,
+		`snapshots: {s3: {endpoint: "https://a.example", bucket: abc, accessKeyID: a, secretAccessKey: b}}`: `spec.upkeep.snapshots.s3: without recipients, these snapshots cannot be decrypted if the control planes are lost (add recipients, with a public key from age-keygen)`,
+		`reboots: true`: `spec.upkeep.reboots: true is a boolean, expected a string (allowed: never, required)`,
 		`paused: true, reboots: required, window: [{days: [sat], from: "02:00", to: "05:00", zone: Europe/Berlin}]`: "",
 	} {
 		_, problems := Parse("c.yaml", []byte(good+"  upkeep: {"+text+"}\n"))

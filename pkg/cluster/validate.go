@@ -24,7 +24,7 @@ type validator struct {
 func (v *validator) validate(server bool) {
 	v.name("metadata.name", v.Metadata.Name)
 	if id := v.Spec.ID; id != "" && !isHex(id, 32) {
-		v.errorf("spec.id", "`userdata init` writes a new one; `openssl rand -hex 16` prints one", "%q is not 32 lower-case hex digits", abbreviate(id))
+		v.errorf("spec.id", "generate one with `userdata init` or `openssl rand -hex 16`", "%q must be 32 lower-case hex digits", abbreviate(id))
 	}
 	v.secret(server)
 	v.servers()
@@ -52,7 +52,7 @@ func (v *validator) validate(server bool) {
 	v.static(server)
 	v.upkeep()
 	if v.Spec.Unsafe.StateFilesystem {
-		v.warnf("spec.unsafe.stateFilesystem", "for test servers only", "servers that lose power forget their votes, which can lead to two clusters")
+		v.warnf("spec.unsafe.stateFilesystem", "use it only on test servers", "votes are lost when a server loses power, which can result in two separate clusters")
 	}
 }
 
@@ -68,14 +68,14 @@ func (v *validator) secret(server bool) {
 		given = append(given, "file")
 	}
 	if len(given) > 1 {
-		v.errorf("spec.secretFrom", "keep one of them", "combines %s, which may contradict each other", strings.Join(given, " and "))
+		v.errorf("spec.secretFrom", "keep one of them", "%s are mutually exclusive", strings.Join(given, " and "))
 	}
 	_, present := v.values["secret"]
 	switch {
 	case !server && present:
-		v.errorf("secret", "remove it here; it has its own file (`userdata init` writes NAME.secret), and `userdata render` adds it", "does not belong in the cluster file, which people share")
+		v.errorf("secret", "remove it; `userdata init` writes the secret to NAME.secret, and `userdata render` adds it", "must not be set in the cluster file, which is meant to be shared")
 	case server && !present:
-		v.missing("secret", "`userdata render` adds it; was this file copied by hand?")
+		v.missing("secret", "`userdata render` adds it; check whether this file was copied manually")
 	case server:
 		if err := v.Secret.check(); err != nil {
 			v.errorf("secret", "render the user-data again", "%v", err)
@@ -85,18 +85,18 @@ func (v *validator) secret(server bool) {
 	switch err := v.AcceptSecret.check(); {
 	case !second:
 	case !server:
-		v.errorf("acceptSecret", "remove it here; `bootstrap rotate` writes it on servers", "does not belong in the cluster file, which people share")
+		v.errorf("acceptSecret", "remove it; `bootstrap rotate` writes it on servers", "must not be set in the cluster file, which is meant to be shared")
 	case err != nil:
 		v.errorf("acceptSecret", "remove it, and run bootstrap rotate accept again", "%v", err)
 	case v.AcceptSecret == v.Secret:
-		v.errorf("acceptSecret", "remove it", "is the same as the secret")
+		v.errorf("acceptSecret", "remove it", "must differ from secret")
 	}
 	_, token := v.values["apiToken"]
 	switch wanted := len(v.Spec.PacketAPIs()) > 0; {
 	case !server && token:
-		v.errorf("apiToken", "remove it here and write it to a separate file: `userdata render --api-token FILE` adds it", "does not belong in the cluster file, which people share")
+		v.errorf("apiToken", "move it to a separate file and pass that with `userdata render --api-token FILE`", "must not be set in the cluster file, which is meant to be shared")
 	case server && wanted && !token:
-		v.missing("apiToken", "`userdata render --api-token FILE` adds it; discovery by packetAPI needs it")
+		v.missing("apiToken", "required for packetAPI discovery; add it with `userdata render --api-token FILE`")
 	case server && token:
 		if err := checkToken(v.APIToken); err != nil {
 			v.errorf("apiToken", "render the user-data again", "%v", err)
@@ -110,26 +110,26 @@ func (v *validator) servers() {
 	_, hasN := v.values[expect]
 	_, hasK := v.values[planes]
 	if hasN && (n < 1 || n > 1000) {
-		v.errorf(expect, "write 1 to 1000: all servers that get this user-data, workers included", "%d servers cannot form a cluster", n)
+		v.errorf(expect, "must be between 1 and 1000; count all servers that receive this user-data, including workers", "invalid number of servers: %d", n)
 	}
 	switch {
 	case !hasK:
 	case k < 1:
-		v.errorf(planes, "use 1, or 3 to tolerate one failure", "%d control planes cannot run a cluster", k)
+		v.errorf(planes, "use 1, or 3 to tolerate one failure", "invalid number of control planes: %d", k)
 	case hasN && n >= 1 && k > n && !v.formed && v.fine(expect):
-		v.errorf(planes, fmt.Sprintf("expect counts control planes and workers: raise it to at least %d, or lower controlPlanes; a cluster that has already formed grows with `bootstrap apply` and `userdata render --join`", k), "%d control planes, but only %s expected", k, are(n, "server"))
+		v.errorf(planes, fmt.Sprintf("expect counts control planes and workers: raise it to at least %d, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`", k), "%d control planes, but only %s expected", k, are(n, "server"))
 	case k == 2:
-		v.errorf(planes, "use 1, or 3 to tolerate one failure", "2 control planes stop when either fails: etcd needs a majority, so two are worse than one")
+		v.errorf(planes, "use 1, or 3 to tolerate one failure", "2 control planes are less reliable than 1: etcd loses quorum if either fails")
 	case k > 7:
-		v.errorf(planes, "use 1, 3, 5 or 7, and make the others workers", "%d control planes slow etcd down: every write waits for a majority of them", k)
+		v.errorf(planes, "use 1, 3, 5 or 7, and make the others workers", "%d control planes would slow down etcd: every write must be acknowledged by a majority", k)
 	case k%2 == 0:
-		v.warnf(planes, fmt.Sprintf("%d tolerate the same number of failures", k-1), "%d control planes: an even number gains nothing", k)
+		v.warnf(planes, fmt.Sprintf("%d control planes tolerate the same number of failures", k-1), "%d control planes: an even number does not improve fault tolerance", k)
 	}
 	if after := v.Spec.Servers.Replace.After; after != 0 && (after < time.Minute || after > 24*time.Hour) {
-		v.errorf("spec.servers.replace.after", "1m to 24h, the default is 10m", "%s is too short for gossip to be sure that a server is gone, or too long to be of use", after)
+		v.errorf("spec.servers.replace.after", "must be between 1m and 24h; the default is 10m", "%s is out of range: gossip needs a minute to confirm that a server is down, and over a day is impractical", after)
 	}
 	if v.Spec.Servers.Quorum == QuorumMajority {
-		v.warnf("spec.servers.quorum", "safe tolerates one wiped or surplus server in three", "with majority, one server that loses its disk while the cluster forms can lead to two clusters")
+		v.warnf("spec.servers.quorum", "safe tolerates one wiped or surplus server in three", "with majority, a single server losing its disk during cluster formation can result in two separate clusters")
 	}
 }
 
@@ -145,15 +145,15 @@ func (v *validator) eligible(server bool) {
 	}
 	slices.Sort(given)
 	if len(given) > 1 {
-		v.errorf(at, "keep one of them", "combines %s, which may contradict each other", strings.Join(given, " and "))
+		v.errorf(at, "keep one of them", "%s are mutually exclusive", strings.Join(given, " and "))
 	}
 	if e.None && !server {
-		v.errorf(at+".none", "remove it; `userdata render --role worker` writes it for servers that must be workers", "no server may become a control plane, so no cluster would form")
+		v.errorf(at+".none", "remove it; `userdata render --role worker` writes it for servers that must be workers", "no server is eligible to be a control plane, so the cluster cannot form")
 	}
 	if _, err := path.Match(e.Hostname, ""); err != nil {
-		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q is not a pattern", e.Hostname)
+		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q is not a valid pattern", e.Hostname)
 	} else if letter := foreign(e.Hostname); letter != "" && founding {
-		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q selects no server: node names never contain %q", abbreviate(e.Hostname), letter)
+		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q matches no server: node names cannot contain %q", abbreviate(e.Hostname), letter)
 	}
 	v.distinct(at+".list", e.List)
 	n := len(e.List)
@@ -161,7 +161,7 @@ func (v *validator) eligible(server bool) {
 		n = v.nodes(at+".list", e.List)
 	}
 	if k := v.Spec.Servers.ControlPlanes; len(e.List) > 0 && n < k {
-		v.errorf(at+".list", "name more servers, or lower controlPlanes", "names %s, but controlPlanes is %d", count(n, "server"), k)
+		v.errorf(at+".list", "list more servers, or lower controlPlanes", "lists %s, but controlPlanes is %d", count(n, "server"), k)
 	}
 }
 
@@ -169,23 +169,23 @@ func (v *validator) electors() {
 	const at = "spec.servers.electors"
 	for i, id := range v.Spec.Servers.Electors {
 		if !isHex(id, 32) {
-			v.errorf(index(at, i), "`bootstrap status -o json` on a server shows its ID as hw", "%q is not a hardware ID: 32 lower-case hex digits", abbreviate(id))
+			v.errorf(index(at, i), "see hw in `bootstrap status -o json` on the server", "%q is not a valid hardware ID: must be 32 lower-case hex digits", abbreviate(id))
 		}
 	}
 	v.distinct(at, v.Spec.Servers.Electors)
 	if n := v.Spec.Servers.Expect; n > 0 && len(v.Spec.Servers.Electors) > n && v.fine("spec.servers.expect") {
-		v.errorf(at, "list founding servers only", "names %s, but only %s expected", count(len(v.Spec.Servers.Electors), "elector"), are(n, "server"))
+		v.errorf(at, "list founding servers only", "lists %s, but only %s expected", count(len(v.Spec.Servers.Electors), "elector"), are(n, "server"))
 	}
 }
 
 func (v *validator) join() {
 	const at = "spec.join.ca"
 	if ca := v.Spec.Join.CA; ca != "" && !IsCAHash(ca) {
-		v.errorf(at, caHashHint, "%q is not a CA hash", abbreviate(ca))
+		v.errorf(at, caHashHint, "%q is not a valid CA hash", abbreviate(ca))
 	}
 }
 
-const caHashHint = "write sha256: and 64 lower-case hex digits; `bootstrap status -o json` on a server of the cluster shows it as caHash"
+const caHashHint = "must be sha256: followed by 64 lower-case hex digits; see caHash in `bootstrap status -o json` on any server in the cluster"
 
 // IsCAHash says that s is the hash of a CA's public key as kubeadm writes it.
 func IsCAHash(s string) bool {
@@ -198,19 +198,19 @@ func (v *validator) source() {
 	m := v.Spec.MetadataSource
 	if v.Spec.Platform == PlatformStatic {
 		if _, ok := v.values[at]; ok {
-			v.errorf(at, "remove it, or write platform: packet", "is not used by platform static")
+			v.errorf(at, "remove it, or set platform: packet", "is not used by platform static")
 		}
 		return
 	}
 	if m.URL != "" && v.Spec.Platform == PlatformCloudInit {
-		v.errorf(at+".url", "remove it, or set the platform that answers there", "is not used by platform cloudinit, which reads a file")
+		v.errorf(at+".url", "remove it, or set platform to the one served at this URL", "is not used by platform cloudinit, which reads a file")
 	}
 	if m.URL == "" && v.Spec.Platform == PlatformPacket {
 		v.missing(at+".url", "set the base URL of your metadata service, such as url: http://169.254.169.254; servers read URL/metadata")
 	} else if u, err := url.Parse(m.URL); m.URL != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "") {
-		v.errorf(at+".url", "for example http://169.254.169.254", "%q is not an http or https URL with a host and without user, query or fragment", abbreviate(m.URL))
+		v.errorf(at+".url", "for example http://169.254.169.254", "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(m.URL))
 	} else if strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/metadata") {
-		v.errorf(at+".url", "write "+strings.TrimSuffix(strings.TrimRight(m.URL, "/"), "/metadata"), "%q is the URL of the document; write the base URL, muster appends /metadata", m.URL)
+		v.errorf(at+".url", "use "+strings.TrimSuffix(strings.TrimRight(m.URL, "/"), "/metadata"), "%q must be the base URL, because muster appends /metadata", m.URL)
 	}
 	if u, err := url.Parse(m.URL); err == nil {
 		if a, err := netip.ParseAddr(u.Hostname()); err == nil {
@@ -218,7 +218,7 @@ func (v *validator) source() {
 		}
 	}
 	if m.Deadline != 0 && (m.Deadline < 10*time.Second || m.Deadline > time.Hour) {
-		v.errorf(at+".deadline", "10s to 1h, the default is 5m", "%s is too short for a slow service, or too long to notice a dead one", m.Deadline)
+		v.errorf(at+".deadline", "must be between 10s and 1h; the default is 5m", "%s is out of range: it must allow for a slow service and still detect an unavailable one", m.Deadline)
 	}
 }
 
@@ -232,25 +232,25 @@ func (v *validator) agent() {
 	for _, arch := range sortedKeys(a.SHA256) {
 		p := at + ".sha256." + arch
 		if arch != "amd64" && arch != "arm64" {
-			v.errorf(p, "allowed: amd64, arm64", "%q is not an architecture that the agent is built for", arch)
+			v.errorf(p, "allowed: amd64, arm64", "unsupported architecture %q", arch)
 		}
 		if sum := a.SHA256[arch]; !isHex(sum, 64) {
-			v.errorf(p, "`sha256sum bootstrap_linux_"+arch+"` prints it", "%q is not a sha256: 64 lower-case hex digits", abbreviate(sum))
+			v.errorf(p, "compute it with `sha256sum bootstrap_linux_"+arch+"`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(sum))
 		}
 	}
 	if len(a.URLs) > 0 && len(a.SHA256) == 0 && !v.unlocked {
-		v.missing(at+".sha256", "for example sha256: {amd64: …}; `sha256sum` of the file prints it. Without one a mirror could run anything as root on every server")
+		v.missing(at+".sha256", "for example sha256: {amd64: …}; compute it with `sha256sum`. Without a checksum, a mirror could run arbitrary code as root on every server")
 	}
 	for i, u := range a.URLs {
 		p := index(at+".urls", i)
 		parsed, err := url.Parse(u)
 		switch {
 		case err == nil && parsed.User != nil:
-			v.errorf(p, "serve it without a password: the sha256 protects it", "contains a user name or a password, and user-data is not secret")
+			v.errorf(p, "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
 		case err != nil || !agentURL.MatchString(u) || strings.ContainsAny(u, "[]") && parsed.Host == "":
-			v.errorf(p, "for example https://mirror.example.net/bootstrap_linux_ARCH; write %24 for special characters", "%q is not a URL", abbreviate(u))
+			v.errorf(p, "for example https://mirror.example.net/bootstrap_linux_ARCH; percent-encode special characters, such as %24 for $", "%q is not a valid URL", abbreviate(u))
 		case len(a.SHA256) > 1 && !strings.Contains(u, "ARCH"):
-			v.errorf(p, "write ARCH in place of amd64 or arm64 in the file name", "one file cannot match the sha256 of %d architectures", len(a.SHA256))
+			v.errorf(p, "use ARCH instead of amd64 or arm64 in the file name", "a single file cannot match the checksums of %d architectures", len(a.SHA256))
 		}
 	}
 	v.distinct(at+".urls", a.URLs)
@@ -262,7 +262,7 @@ var label = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 // name checks a DNS label, empty ones are reported as missing elsewhere.
 func (v *validator) name(path, name string) {
 	if name != "" && !label.MatchString(name) {
-		v.errorf(path, "use at most 63 lower-case letters, digits and hyphens, with no hyphen at either end, such as k8s-bgp", "%q is not a DNS label", abbreviate(name))
+		v.errorf(path, "use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp", "%q is not a valid DNS label", abbreviate(name))
 	}
 }
 

@@ -43,7 +43,7 @@ func (v *validator) called() []span {
 		}
 	}
 	for i, a := range s.Addons {
-		host(index("spec.addons", i)+".url", "add-on's server", a.URL)
+		host(index("spec.addons", i)+".url", "add-on host", a.URL)
 	}
 	for i, server := range s.Static {
 		at := index("spec.static", i)

@@ -8,7 +8,7 @@ import (
 // TestCalled: what servers call lies in no range of pods and Services. A server's own file,
 // and that of a cluster which has formed, are taken as they are.
 func TestCalled(t *testing.T) {
-	const rest = "overlaps service range 192.168.0.0/16, in line 17 (set kubernetes.serviceSubnets to a range that shares no address with others, such as [10.96.0.0/16])"
+	const rest = "overlaps service range 192.168.0.0/16, defined on line 17 (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [10.96.0.0/16])"
 	for _, tt := range []struct{ old, new, want string }{
 		{`"http://169.254.169.254"`, `"http://192.168.1.10:8080"`, "spec.metadata.url: metadata service 192.168.1.10 " + rest},
 		{`"http://169.254.169.254"`, `"http://metadata.example.net"`, ""},

@@ -43,12 +43,12 @@ func (v *validator) containerd() {
 		settings, at := v.Spec.Containerd.Extra[plugin], extra+plugin
 		v.noNulls(at, settings)
 		if plugin != "cri" && !strings.HasPrefix(plugin, "io.containerd.") {
-			v.warnf(at, "write the ID of each plugin, such as "+criRuntime+": {…}", "has no effect: containerd has no plugin %s; plugin IDs begin with io.containerd.", plugin)
+			v.warnf(at, "use plugin IDs as keys, such as "+criRuntime+": {…}", "has no effect: unknown containerd plugin %s; plugin IDs begin with io.containerd.", plugin)
 			continue
 		}
 		switch plugin {
 		case oldMonitor:
-			v.warnf(at, "write "+monitor, "has no effect: containerd 2 calls this plugin %s", monitor)
+			v.warnf(at, "use "+monitor, "has no effect: containerd 2 renamed this plugin to %s", monitor)
 			continue
 		case oldCRI, "cri":
 			v.oldCRI(at, settings)
@@ -56,7 +56,7 @@ func (v *validator) containerd() {
 		case criImages:
 			v.mirrors(at, settings)
 		}
-		v.warnf(at, unchecked, "is passed to containerd unchecked")
+		v.warnf(at, unchecked, "is passed to containerd without validation")
 	}
 }
 
@@ -70,18 +70,18 @@ func (v *validator) oldCRI(at string, settings map[string]any) {
 			of, _ := settings[key].(map[string]any)
 			for _, k := range sortedKeys(of) {
 				if slices.Contains(snapshotKeys, k) {
-					v.warnf(at+"."+key+"."+k, "write "+criImages+": {"+k+": …}", "has no effect there: containerd 2 reads it in %s", criImages)
+					v.warnf(at+"."+key+"."+k, "use "+criImages+": {"+k+": …}", "has no effect: containerd 2 moved this setting to %s", criImages)
 				} else {
-					v.warnf(at+"."+key+"."+k, "write "+criRuntime+": {containerd: {"+k+": …}}", "has no effect there: containerd 2 reads it in %s", criRuntime)
+					v.warnf(at+"."+key+"."+k, "use "+criRuntime+": {containerd: {"+k+": …}}", "has no effect: containerd 2 moved this setting to %s", criRuntime)
 				}
 			}
 			continue
 		}
 		if to := movedTo(key); to != "" {
 			plugin, _, _ := strings.Cut(to, ":")
-			v.warnf(at+"."+key, "write "+to, "has no effect there: containerd 2 reads it in %s", plugin)
+			v.warnf(at+"."+key, "use "+to, "has no effect: containerd 2 moved this setting to %s", plugin)
 		} else {
-			v.warnf(at+"."+key, unchecked, "is passed to containerd unchecked")
+			v.warnf(at+"."+key, unchecked, "is passed to containerd without validation")
 		}
 	}
 }
@@ -94,11 +94,11 @@ func (v *validator) mirrors(at string, settings map[string]any) bool {
 	if path, given := registry["config_path"]; len(mirrors) == 0 || given && path == "" && strings.HasSuffix(at, criImages) {
 		return false
 	}
-	const hint = "put a hosts.toml for each registry into /etc/containerd/certs.d of the image, or write " + criImages + ": {registry: {config_path: \"\", mirrors: …}}"
+	const hint = "add a hosts.toml for each registry to /etc/containerd/certs.d in the server image, or use " + criImages + ": {registry: {config_path: \"\", mirrors: …}}"
 	if strings.HasSuffix(at, criImages) {
-		v.errorf(at+".registry.mirrors", hint, "containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so no server could pull an image")
+		v.errorf(at+".registry.mirrors", hint, "containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so image pulls would fail on every server")
 	} else {
-		v.warnf(at+".registry.mirrors", hint, "has no effect there: containerd 2 reads registries in %s, and rejects mirrors together with config_path, which muster sets", criImages)
+		v.warnf(at+".registry.mirrors", hint, "has no effect: containerd 2 moved registry settings to %s, and rejects mirrors together with config_path, which muster sets", criImages)
 	}
 	return true
 }
@@ -107,7 +107,7 @@ func (v *validator) mirrors(at string, settings map[string]any) bool {
 func (v *validator) noNulls(at string, value any) {
 	switch value := value.(type) {
 	case nil:
-		v.errorf(at, "remove it", "has no value, which containerd's configuration cannot express")
+		v.errorf(at, "remove it", "null values are not supported in the containerd configuration")
 	case map[string]any:
 		for _, key := range sortedKeys(value) {
 			v.noNulls(at+"."+key, value[key])

@@ -23,12 +23,12 @@ func (v *validator) kubeadmOptions() {
 	k := v.Spec.Kubernetes
 	for i, name := range k.CertSANs {
 		if _, err := netip.ParseAddr(name); err != nil && !isDomain(strings.TrimPrefix(name, "*.")) {
-			v.errorf(index(at+".certSANs", i), "for example api.example.net or 10.0.0.5", "%q is neither a name nor an IP address", abbreviate(name))
+			v.errorf(index(at+".certSANs", i), "for example api.example.net or 10.0.0.5", "%q is not a valid DNS name or IP address", abbreviate(name))
 		}
 	}
 	v.distinct(at+".certSANs", k.CertSANs)
 	if r := k.ImageRepository; r != "" && !imageRepository.MatchString(r) {
-		v.errorf(at+".imageRepository", "for example mirror.example.net/k8s", "%q is not a registry with a path: no https://, no tag, and no slash at the end", abbreviate(r))
+		v.errorf(at+".imageRepository", "for example mirror.example.net/k8s", "%q is not a valid image repository: must not have a scheme, a tag or a trailing slash", abbreviate(r))
 	}
 	for _, c := range []struct {
 		key, program string
@@ -73,21 +73,21 @@ func (v *validator) extraArgs(at, program string, args []ExtraArg, own []ownArgs
 		switch bare := strings.TrimLeft(a.Name, "-"); {
 		case a.Name == "":
 		case bare != a.Name && argument.MatchString(bare):
-			v.errorf(p+".name", "write "+bare, "%q begins with dashes", abbreviate(a.Name))
+			v.errorf(p+".name", "use "+bare, "%q must not begin with dashes", abbreviate(a.Name))
 		case !argument.MatchString(a.Name):
-			v.errorf(p+".name", "write {name: v, value: \"4\"} for --v=4", "%q is not the name of an argument", abbreviate(a.Name))
+			v.errorf(p+".name", "use {name: v, value: \"4\"} for --v=4", "%q is not a valid flag name", abbreviate(a.Name))
 		case why != "":
-			v.errorf(p, why, "--%s is not yours to set", a.Name)
+			v.errorf(p, why, "--%s is managed by muster or kubeadm and cannot be overridden", a.Name)
 		case a.Name == "authorization-mode" && !containsAll(a.Value, "Node", "RBAC"):
-			v.errorf(p+".value", "for example Node,RBAC,Webhook", "%q lacks Node or RBAC, without which no server can join", abbreviate(a.Value))
+			v.errorf(p+".value", "for example Node,RBAC,Webhook", "%q must include Node and RBAC, or servers cannot join", abbreviate(a.Value))
 		case a.Name == "enable-admission-plugins" && !containsAll(a.Value, "NodeRestriction"):
-			v.errorf(p+".value", "write NodeRestriction,"+a.Value, "%q replaces kubeadm's NodeRestriction, without which a worker may change other nodes", abbreviate(a.Value))
+			v.errorf(p+".value", "use NodeRestriction,"+a.Value, "%q must include NodeRestriction, which kubeadm enables to prevent workers from modifying other nodes", abbreviate(a.Value))
 		case a.Name == "disable-admission-plugins" && containsAll(a.Value, "NodeRestriction"):
-			v.errorf(p+".value", "leave it out of the list", "NodeRestriction is enabled by kubeadm, and the API server does not start with a plugin that is enabled and disabled")
+			v.errorf(p+".value", "remove it from the list", "NodeRestriction is enabled by kubeadm, and the API server fails to start if a plugin is both enabled and disabled")
 		case a.Name == "service-node-port-range" && v.Spec.Network.Firewall.Mode != FirewallOff:
-			v.warnf(p, "keep NodePorts in that range, or protect others yourself", "muster's firewall protects NodePorts from 30000 to 32767 only")
+			v.warnf(p, "keep NodePorts in that range, or protect the other ports yourself", "muster's firewall only protects NodePorts 30000 to 32767")
 		default:
-			v.warnf(p, unchecked, "--%s is passed to %s unchecked", a.Name, program)
+			v.warnf(p, unchecked, "--%s is passed to %s without validation", a.Name, program)
 		}
 	}
 }
@@ -122,31 +122,31 @@ func (v *validator) extraVolumes(at string, volumes []ExtraVolume) {
 		p := index(at, i)
 		v.name(p+".name", x.Name)
 		if slices.Contains(kubeadmVolumes, x.Name) {
-			v.errorf(p+".name", "use another name", "%q is a volume of kubeadm", x.Name)
+			v.errorf(p+".name", "use another name", "volume name %q is reserved by kubeadm", x.Name)
 		}
 		for _, other := range volumes[:i] {
 			if x.Name != "" && other.Name == x.Name {
-				v.errorf(p+".name", "give each volume its own", "%q is used twice", abbreviate(x.Name))
+				v.errorf(p+".name", "must be unique for each volume", "%q is used twice", abbreviate(x.Name))
 			}
 			if x.MountPath != "" && other.MountPath == x.MountPath {
-				v.errorf(p+".mountPath", "give each volume its own", "%q is used twice", abbreviate(x.MountPath))
+				v.errorf(p+".mountPath", "must be unique for each volume", "%q is used twice", abbreviate(x.MountPath))
 			}
 		}
 		for key, given := range map[string]string{"hostPath": x.HostPath, "mountPath": x.MountPath} {
 			if given != "" && (!path.IsAbs(given) || path.Clean(given) != strings.TrimSuffix(given, "/") || given == "/") {
-				v.errorf(p+"."+key, "for example /etc/webhook", "%q is not the absolute path of a file or directory", abbreviate(given))
+				v.errorf(p+"."+key, "for example /etc/webhook", "%q must be the absolute path of a file or directory", abbreviate(given))
 			}
 		}
 		if m := path.Clean(x.MountPath); strings.HasPrefix("/etc/kubernetes/pki/", m+"/") && path.IsAbs(m) {
 			v.errorf(p+".mountPath", "use another path", "%s would hide the cluster's certificates from the component", m)
 		}
 		if dir := below(x.MountPath, kubeadmReadOnly); dir != "" && x.HostPath != x.MountPath && !strings.HasPrefix(at, "spec.kubernetes.scheduler.") {
-			v.warnf(p+".mountPath", "use another path, or put the file into "+dir+" on the servers, which the component sees without a volume",
-				"%s has to exist on the servers, too, or the component does not start: kubeadm mounts %s read-only", abbreviate(x.MountPath), dir)
+			v.warnf(p+".mountPath", "use another path, or put the file in "+dir+" on the servers, which is already mounted in the component",
+				"%s must also exist on the servers, or the component fails to start because kubeadm mounts %s read-only", abbreviate(x.MountPath), dir)
 		}
 		made := x.PathType == "" || strings.HasSuffix(x.PathType, "OrCreate") || x.PathType == "Socket"
 		if !made && below(x.HostPath, volatile) != "" {
-			v.errorf(p+".hostPath", "put it into the server's image, elsewhere, or write pathType: "+x.PathType+"OrCreate", "%s is gone after each boot, and the component would wait for it", abbreviate(x.HostPath))
+			v.errorf(p+".hostPath", "move it to a persistent path in the server image, or set pathType: "+x.PathType+"OrCreate", "%s does not persist across reboots, and the component cannot start without it", abbreviate(x.HostPath))
 		}
 	}
 }
@@ -176,16 +176,16 @@ func (v *validator) featureGates() {
 		}
 		switch {
 		case !found:
-			hint := "compare it with the documentation of " + v.Spec.Kubernetes.Version
+			hint := "check the documentation for Kubernetes " + v.Spec.Kubernetes.Version
 			if near := nearest(gate, sortedKeys(known)); near != "" {
 				hint = "did you mean " + near + "?"
 			}
-			v.warnf(at+gate, hint, "muster knows no such feature gate, and Kubernetes does not start with one that it does not know")
+			v.warnf(at+gate, hint, "unknown feature gate; Kubernetes components fail to start if they do not recognise it")
 		case len(fixed) != 2 || minor < since:
 		case fixed[0] != strconv.FormatBool(v.Spec.Kubernetes.FeatureGates[gate]):
-			v.errorf(at+gate, "remove it", "is always %s since Kubernetes 1.%d, which does not start with another value", fixed[0], since)
+			v.errorf(at+gate, "remove it", "is locked to %s since Kubernetes 1.%d; components fail to start with any other value", fixed[0], since)
 		default:
-			v.warnf(at+gate, "remove it, because later versions refuse it", "is always %s since Kubernetes 1.%d", fixed[0], since)
+			v.warnf(at+gate, "remove it, because later versions reject it", "is locked to %s since Kubernetes 1.%d", fixed[0], since)
 		}
 	}
 }
@@ -199,11 +199,11 @@ func (v *validator) audit() {
 		v.missing(at+".policy.rules", "for example policy: {rules: [{level: Metadata}]}")
 	}
 	if a.Log != "" && (!path.IsAbs(a.Log) || path.Clean(a.Log) != a.Log || strings.HasPrefix(a.Log, "/etc/") || path.Dir(a.Log) == "/") {
-		v.errorf(at+".log", "for example /var/log/kubernetes/audit.log", "%q is not a file in a directory for logs", abbreviate(a.Log))
+		v.errorf(at+".log", "for example /var/log/kubernetes/audit.log", "%q must be the absolute path of a file in a log directory", abbreviate(a.Log))
 	}
 	for key, limit := range map[string]int{".maxAge": a.MaxAge, ".maxBackups": a.MaxBackups, ".maxSize": a.MaxSize} {
 		if _, given := v.values[at+key]; given && limit == 0 && v.fine(at+key) {
-			v.errorf(at+key, "write a high number for no limit, or remove it for the default", "0 is not a limit")
+			v.errorf(at+key, "use a large number for no limit, or remove it to use the default", "must be greater than 0")
 		}
 	}
 	v.auditStages(at+".policy.omitStages", a.Policy.OmitStages)
@@ -211,19 +211,19 @@ func (v *validator) audit() {
 		p := index(at+".policy.rules", i)
 		v.auditStages(p+".omitStages", r.OmitStages)
 		if len(r.NonResourceURLs) > 0 && (len(r.Resources) > 0 || len(r.Namespaces) > 0) {
-			v.errorf(p+".nonResourceURLs", "write two rules", "a rule is either for paths or for resources")
+			v.errorf(p+".nonResourceURLs", "split it into two rules", "a rule cannot apply to both resources and non-resource URLs")
 		}
 		for j, u := range r.NonResourceURLs {
 			if u != "*" && (!strings.HasPrefix(u, "/") || strings.Contains(strings.TrimSuffix(u, "*"), "*")) {
-				v.errorf(index(p+".nonResourceURLs", j), "for example /healthz*", "%q is not a path, with * at its end or without", abbreviate(u))
+				v.errorf(index(p+".nonResourceURLs", j), "for example /healthz*", "%q must begin with / and may contain * only at the end", abbreviate(u))
 			}
 		}
 		for j, x := range r.Resources {
 			if strings.Contains(x.Group, "/") {
-				v.errorf(fmt.Sprintf("%s.resources[%d].group", p, j), "write the group without its version", "%q is not an API group", abbreviate(x.Group))
+				v.errorf(fmt.Sprintf("%s.resources[%d].group", p, j), "omit the version", "%q is not a valid API group", abbreviate(x.Group))
 			}
 			if len(x.ResourceNames) > 0 && len(x.Resources) == 0 {
-				v.missing(fmt.Sprintf("%s.resources[%d].resources", p, j), "resourceNames are names of these")
+				v.missing(fmt.Sprintf("%s.resources[%d].resources", p, j), "required when resourceNames is set")
 			}
 		}
 	}
@@ -232,7 +232,7 @@ func (v *validator) audit() {
 func (v *validator) auditStages(at string, stages []string) {
 	for i, s := range stages {
 		if !slices.Contains(auditStages, s) {
-			v.errorf(index(at, i), "allowed: "+strings.Join(auditStages, ", "), "%q is not a stage", abbreviate(s))
+			v.errorf(index(at, i), "allowed: "+strings.Join(auditStages, ", "), "%q is not a valid audit stage", abbreviate(s))
 		}
 	}
 }
@@ -246,15 +246,15 @@ func (v *validator) oidc() {
 	if u, err := url.Parse(o.Issuer); o.Issuer == "" {
 		v.missing(at+".issuer", "for example issuer: https://login.example.net")
 	} else if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		v.errorf(at+".issuer", "for example https://login.example.net", "%q is not an https URL without user, query and fragment", abbreviate(o.Issuer))
+		v.errorf(at+".issuer", "for example https://login.example.net", "%q must be an https URL with no credentials, query or fragment", abbreviate(o.Issuer))
 	}
 	if o.ClientID == "" {
 		v.missing(at+".clientID", "for example clientID: kubernetes")
 	}
 	if o.GroupsClaim != "" && o.GroupsPrefix == "" {
-		v.warnf(at+".groupsClaim", "add groupsPrefix: \"oidc:\"", "whoever the provider puts into a group system:masters is an administrator of the cluster")
+		v.warnf(at+".groupsClaim", "add groupsPrefix: \"oidc:\"", "any user in a provider group named system:masters becomes a cluster administrator")
 	}
 	if o.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(o.CA)) {
-		v.errorf(at+".ca", "paste the file that begins with -----BEGIN CERTIFICATE-----", "is not a certificate in PEM")
+		v.errorf(at+".ca", "paste the file that begins with -----BEGIN CERTIFICATE-----", "is not a valid PEM certificate")
 	}
 }

@@ -27,14 +27,14 @@ func (v *validator) kubernetes() {
 	}
 	for l := range strings.SplitSeq(k.DNSDomain, ".") {
 		if !label.MatchString(l) {
-			v.errorf(at+".dnsDomain", "for example cluster.local", "%q is not a domain name", abbreviate(k.DNSDomain))
+			v.errorf(at+".dnsDomain", "for example cluster.local", "%q is not a valid domain name", abbreviate(k.DNSDomain))
 			break
 		}
 	}
 	v.families(at+".podSubnets", k.PodSubnets)
 	v.families(at+".serviceSubnets", k.ServiceSubnets)
 	if pods, services := familiesOf(k.PodSubnets), familiesOf(k.ServiceSubnets); pods != "" && services != "" && pods != services {
-		v.errorf(at+".serviceSubnets", "give both lists the same address families in the same order", "Services have %s, but pods have %s", services, pods)
+		v.errorf(at+".serviceSubnets", "both lists must have the same address families in the same order", "address families do not match: serviceSubnets has %s, but podSubnets has %s", services, pods)
 	}
 	for i, p := range k.PodSubnets {
 		v.podCapacity(index(at+".podSubnets", i), p)
@@ -50,18 +50,18 @@ func wrongVersion(version string) (message, hint string) {
 	m := release.FindStringSubmatch(version)
 	if m == nil && release.MatchString("v"+version) {
 		if _, hint = wrongVersion("v" + version); hint == "" {
-			hint = "write v" + version
+			hint = "use v" + version
 		}
-		return fmt.Sprintf("%q lacks the v that Kubernetes releases begin with", version), hint
+		return fmt.Sprintf("%q must begin with v", version), hint
 	} else if m == nil {
-		return fmt.Sprintf("%q is not a release", abbreviate(version)), "write a full release such as v1.36.3; supported: " + AcceptedVersions
+		return fmt.Sprintf("%q is not a valid version", abbreviate(version)), "use a full version such as v1.36.3; supported: " + AcceptedVersions
 	}
 	minor, _ := strconv.Atoi(m[1]) // at most three digits
 	patch, _ := strconv.Atoi(m[2])
 	if oldest, known := oldestPatch[minor]; !known {
 		return version + " is not supported by this release of muster", "supported: " + AcceptedVersions
 	} else if patch < oldest {
-		return version + " is too old: its kubeadm init waits for the endpoint, which answers only after init", fmt.Sprintf("use v1.%d.%d or a later patch release", minor, oldest)
+		return version + " is too old: its kubeadm init waits for the endpoint, which is unreachable until init completes", fmt.Sprintf("use v1.%d.%d or a later patch release", minor, oldest)
 	}
 	return "", ""
 }
@@ -75,10 +75,10 @@ func (v *validator) families(path string, list []netip.Prefix) {
 			continue // refused already
 		}
 		if p != p.Masked() {
-			v.errorf(index(path, i), "write "+p.Masked().String(), "%s has host bits set", p)
+			v.errorf(index(path, i), "use "+p.Masked().String(), "%s has host bits set", p)
 		}
 		if j, twice := first[p.Addr().Is4()]; twice {
-			v.errorf(index(path, i), "keep one that is wide enough", "is a second range of the same family as %s; Kubernetes takes one IPv4 and one IPv6 range", list[j])
+			v.errorf(index(path, i), "keep one range that is large enough", "is a second range of the same family as %s; Kubernetes allows only one range per address family", list[j])
 		} else {
 			first[p.Addr().Is4()] = i
 		}
@@ -117,9 +117,9 @@ func (v *validator) podCapacity(path string, p netip.Prefix) {
 	}
 	switch {
 	case p.Bits() < share-nodeBits:
-		v.errorf(path, fmt.Sprintf("use a /%d to /%d", share-nodeBits, share), "%s is too wide: kube-controller-manager splits a range into at most 65,536 nodes of a /%d", p, share)
+		v.errorf(path, fmt.Sprintf("use a /%d to /%d", share-nodeBits, share), "%s is too large: kube-controller-manager supports at most 65,536 node subnets of size /%d", p, share)
 	case room < n && v.fine("spec.servers.expect"):
-		v.errorf(path, fmt.Sprintf("every node takes a /%d: use a /%d or wider", share, need), "%s has room for %s, but %s expected", p, count(room, "node"), are(n, "server"))
+		v.errorf(path, fmt.Sprintf("each node is allocated a /%d: use a /%d or larger", share, need), "%s has room for %s, but %s expected", p, count(room, "node"), are(n, "server"))
 	}
 }
 
@@ -127,7 +127,7 @@ func (v *validator) podCapacity(path string, p netip.Prefix) {
 func count(n int, noun string) string {
 	switch n {
 	case 0:
-		return "no " + noun
+		return "no " + noun + "s"
 	case 1:
 		return "1 " + noun
 	}
@@ -150,14 +150,14 @@ func (v *validator) serviceSize(path string, p netip.Prefix) {
 	}
 	bits := p.Addr().BitLen()
 	if p.Bits() < bits-20 {
-		v.errorf(path, fmt.Sprintf("use a /%d or narrower", bits-20), "%s is too wide: kube-apiserver takes at most 2^20 Service addresses", p)
+		v.errorf(path, fmt.Sprintf("use a /%d or smaller", bits-20), "%s is too large: kube-apiserver supports at most 2^20 Service addresses", p)
 	} else if p.Bits() > bits-4 {
-		v.errorf(path, fmt.Sprintf("use a /%d or wider", bits-4), "%s is too narrow: the DNS Service takes the tenth address", p)
+		v.errorf(path, fmt.Sprintf("use a /%d or larger", bits-4), "%s is too small: the DNS Service uses the tenth address", p)
 	}
 }
 
 // unchecked is the hint beside what is passed on.
-const unchecked = "a mistake shows only when servers boot"
+const unchecked = "errors are only detected when servers boot"
 
 // passedOn warns of everything that reaches kubeadm, kubelet or containerd
 // without a check.
@@ -173,14 +173,14 @@ func (v *validator) passedOn() {
 				v.errorf(at+m.key+"."+key, "remove it", "is set by muster")
 				continue
 			}
-			v.warnf(at+m.key+"."+key, unchecked, "is passed to %s unchecked", m.kind)
+			v.warnf(at+m.key+"."+key, unchecked, "is passed to %s without validation", m.kind)
 		}
 	}
 	for i, check := range k.IgnorePreflightErrors {
-		v.warnf(index(at+"ignorePreflightErrors", i), "fix what the check reports instead, if you can", "kubeadm continues even if its check %q fails", abbreviate(check))
+		v.warnf(index(at+"ignorePreflightErrors", i), "fix the underlying problem instead, if possible", "kubeadm will ignore failures of the preflight check %q", abbreviate(check))
 	}
 	for i, phase := range k.SkipPhases {
-		v.warnf(index(at+"skipPhases", i), "provide what this phase creates yourself", "kubeadm init skips %q", abbreviate(phase))
+		v.warnf(index(at+"skipPhases", i), "you must provide the resources that this phase creates", "kubeadm init will skip the phase %q", abbreviate(phase))
 	}
 	v.containerd()
 }

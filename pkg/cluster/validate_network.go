@@ -38,20 +38,20 @@ func (v *validator) endpoint() {
 		if e.External {
 			v.missing(at+".address", "for example address: api.example.net:6443")
 		} else if k := v.Spec.Servers.ControlPlanes; k > 1 && v.fine("spec.servers.controlPlanes") {
-			v.missing(at, fmt.Sprintf("%d control planes need one address: an Elastic IP of network.elasticIPs as endpoint: IP:6443, or {address: host:port, external: true}", k))
+			v.missing(at, fmt.Sprintf("%d control planes require a shared address: set endpoint: IP:6443 with an IP from network.elasticIPs, or use {address: host:port, external: true}", k))
 		}
 		return
 	}
 	host, port, ok := e.HostPort()
 	if !ok {
-		v.errorf(at, v.endpointHint(e.Address), "%q is not host:port", abbreviate(e.Address))
+		v.errorf(at, v.endpointHint(e.Address), "%q must have the form host:port", abbreviate(e.Address))
 		return
 	}
 	a, isIP := e.Addr()
 	if !isIP {
 		for l := range strings.SplitSeq(host, ".") {
 			if !label.MatchString(l) {
-				v.errorf(at, "an IP address, or a name in lower case such as api.example.net", "%q is neither an IP address nor a DNS name", abbreviate(host))
+				v.errorf(at, "use an IP address, or a lower-case name such as api.example.net", "%q is not a valid IP address or DNS name", abbreviate(host))
 				return
 			}
 		}
@@ -62,7 +62,7 @@ func (v *validator) endpoint() {
 	}
 	v.announced(at, host, a)
 	if port != apiPort {
-		v.errorf(at, fmt.Sprintf("write %s", net.JoinHostPort(host, "6443")), "port %d: the API servers listen on %d, and an Elastic IP has no port translation", port, apiPort)
+		v.errorf(at, fmt.Sprintf("use %s", net.JoinHostPort(host, "6443")), "invalid port %d: the API servers listen on %d, and Elastic IPs do not translate ports", port, apiPort)
 	}
 }
 
@@ -78,9 +78,9 @@ func (v *validator) endpointHint(address string) string {
 	}
 	whole := net.JoinHostPort(strings.Trim(host, "[]"), port)
 	if err == nil && slices.ContainsFunc(v.Spec.Network.ElasticIPs, func(e ElasticIP) bool { return e.Address.Addr() == a }) {
-		return "write " + whole
+		return "use " + whole
 	}
-	return "write {address: '" + whole + "', external: true}, or make it one of network.elasticIPs"
+	return "use {address: '" + whole + "', external: true}, or add the address to network.elasticIPs"
 }
 
 // announced checks that something of ours leads to the endpoint.
@@ -96,7 +96,7 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 		known = append(known, e.Address.Addr().String())
 		if e.Address.Addr() == a {
 			if v.Spec.Network.BGP.ControlPlane == SpeakerNone {
-				v.errorf("spec.network.bgp.controlPlane", "write builtin or kube-vip, or make the endpoint {address: "+net.JoinHostPort(host, "6443")+", external: true}", "nothing announces the endpoint %s", host)
+				v.errorf("spec.network.bgp.controlPlane", "use builtin or kube-vip, or set the endpoint to {address: "+net.JoinHostPort(host, "6443")+", external: true}", "no speaker is configured to announce the endpoint %s", host)
 			}
 			return
 		}
@@ -104,13 +104,13 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 	hint := "add {address: " + host + "/32, on: control-planes} to network.elasticIPs"
 	switch {
 	case len(known) > 0:
-		hint = "Elastic IPs of this file: " + strings.Join(known, ", ")
+		hint = "configured Elastic IPs: " + strings.Join(known, ", ")
 	case a.Is6():
 		hint = strings.Replace(hint, "/32", "/128", 1)
 	case !a.IsValid():
 		hint = "use one of network.elasticIPs"
 	}
-	v.errorf(at, hint+"; if something else leads to the control planes, write {address: "+v.Spec.Kubernetes.Endpoint.Address+", external: true}", "nothing announces %s: it is not in network.elasticIPs", host)
+	v.errorf(at, hint+"; for an external load balancer or other externally managed address, use {address: "+v.Spec.Kubernetes.Endpoint.Address+", external: true}", "%s is not announced because it is not in network.elasticIPs", host)
 }
 
 func (v *validator) network() {
@@ -125,14 +125,14 @@ func (v *validator) network() {
 			a = one // what is meant
 		}
 		if !e.Address.IsSingleIP() {
-			v.errorf(p, fmt.Sprintf("write %s/%d for each address that the control planes announce", a, a.BitLen()), "%s is a range, expected one address", e.Address)
+			v.errorf(p, fmt.Sprintf("use %s/%d for each address that the control planes announce", a, a.BitLen()), "%s is a range, expected a single address", e.Address)
 		} else if !isUnicast(a) {
 			v.errorf(p, "use an address that the routers route to the servers", "%s cannot be announced", a)
 		}
 		v.example(p, a)
 	}
 	if _, given := v.values["spec.network.bgp.controlPlane"]; given && v.Spec.Network.BGP.ControlPlane == SpeakerBuiltin && len(v.Spec.Network.ElasticIPs) == 0 && v.fine(at) {
-		v.errorf("spec.network.bgp.controlPlane", "list the addresses in network.elasticIPs, or write none", "there is nothing to announce")
+		v.errorf("spec.network.bgp.controlPlane", "list the addresses in network.elasticIPs, or use none", "the built-in speaker has no Elastic IPs to announce")
 	}
 }
 
@@ -208,7 +208,7 @@ func (v *validator) ranges() {
 			}
 			where := "which is the default"
 			if _, given := v.values[other.path]; given {
-				where = fmt.Sprintf("in line %d", v.place(other.path, v.values).line)
+				where = fmt.Sprintf("defined on line %d", v.place(other.path, v.values).line)
 			}
 			v.errorf(at.path, v.remedy(at, other, spans), "%s overlaps %s, %s", at, other, where)
 		}
@@ -220,12 +220,12 @@ func (v *validator) remedy(at, other span, spans []span) string {
 	for _, s := range []span{at, other} {
 		list := map[string]string{podRange: "podSubnets", serviceRange: "serviceSubnets"}[s.what]
 		if free, ok := freeRange(s.what, v.Spec.Servers.Expect, spans); ok && s.prefix.Addr().Is4() {
-			return "set kubernetes." + list + " to a range that shares no address with others, such as [" + free.String() + "]"
+			return "set kubernetes." + list + " to a range that does not overlap any other, such as [" + free.String() + "]"
 		} else if list != "" {
-			return "set kubernetes." + list + " to a range that shares no address with others"
+			return "set kubernetes." + list + " to a range that does not overlap any other"
 		}
 	}
-	return "each needs its own address"
+	return "use addresses that do not overlap"
 }
 
 func (v *validator) spans() []span {
@@ -265,7 +265,7 @@ func (v *validator) spans() []span {
 	for i, s := range v.Spec.Static {
 		at := index("spec.static", i)
 		for j, a := range s.Addresses {
-			if add(fmt.Sprintf("%s.addresses[%d].address", at, j), "the subnet of server "+s.Hostname, a.Address.Masked(), false) {
+			if add(fmt.Sprintf("%s.addresses[%d].address", at, j), "server "+s.Hostname+" subnet", a.Address.Masked(), false) {
 				spans[len(spans)-1].own = a.Address.Addr()
 			}
 		}
@@ -305,16 +305,16 @@ var takenPorts = []struct {
 	from, to uint16
 	by       string
 }{
-	{1, 1023, "the system's services"},
+	{1, 1023, "system services"},
 	{2379, 2381, "etcd"},
-	{4240, 4244, "Cilium's health checks and Hubble"},
+	{4240, 4244, "Cilium health checks and Hubble"},
 	{calicoPort, calicoPort, "Calico"},
-	{5473, 5473, "Calico's Typha"},
+	{5473, 5473, "Calico Typha"},
 	{apiPort, apiPort, "kube-apiserver"},
-	{7472, 7473, "MetalLB's metrics"},
-	{7946, 7946, "MetalLB's speakers"},
+	{7472, 7473, "MetalLB metrics"},
+	{7946, 7946, "MetalLB speakers"},
 	{flannelPort, flannelPort, "flannel"},
-	{9099, 9099, "Calico's Felix"},
+	{9099, 9099, "Calico Felix"},
 	{10248, 10259, "kubelet, kube-proxy, kube-scheduler and kube-controller-manager"},
 	{30000, 32767, "NodePorts"},
 }
@@ -332,11 +332,11 @@ func (v *validator) ports() {
 				continue // the first release took it
 			}
 			if e.port >= t.from && e.port <= t.to {
-				v.errorf(at+e.key, "use any port from 1024 up that is free on every server; the default is 9760 to 9763", "port %d is used by %s", e.port, t.by)
+				v.errorf(at+e.key, "use a port above 1023 that is free on every server; the defaults are 9760 to 9763", "port %d is used by %s", e.port, t.by)
 			}
 		}
 		if other := seen[e.port]; other != "" {
-			v.errorf(at+e.key, "give each its own port", "port %d is already used by ports.%s", e.port, other)
+			v.errorf(at+e.key, "ports must be unique", "port %d is already used by ports.%s", e.port, other)
 		}
 		seen[e.port] = e.key
 	}

@@ -21,33 +21,33 @@ func (v *validator) kubeVIP() {
 	bgp := v.Spec.Network.BGP
 	if bgp.ControlPlane != SpeakerKubeVIP {
 		if bgp.KubeVIP.Image != "" {
-			v.errorf("spec.network.bgp.kubeVIP", "remove it, or write controlPlane: kube-vip", "is used with controlPlane: kube-vip only, and it is %s", bgp.ControlPlane)
+			v.errorf("spec.network.bgp.kubeVIP", "remove it, or set controlPlane: kube-vip", "requires controlPlane: kube-vip, but controlPlane is %s", bgp.ControlPlane)
 		}
 		return
 	}
 	if e := v.Spec.Kubernetes.Endpoint; e.External || e.Address == "" && v.fine("spec.kubernetes.endpoint") {
-		v.errorf(at, "make kubernetes.endpoint an Elastic IP: endpoint: IP:6443; or write none", "kube-vip announces the endpoint, which is not an Elastic IP in this file")
+		v.errorf(at, "set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none", "kube-vip requires the endpoint to be an Elastic IP")
 	}
 	if n := len(v.Spec.Network.ElasticIPs); n > 1 {
-		v.errorf("spec.network.elasticIPs[1]", "keep the endpoint's, or write network.bgp.controlPlane: builtin, which announces all of them", "kube-vip announces one address, but there are %d", n)
+		v.errorf("spec.network.elasticIPs[1]", "keep only the endpoint's address, or set network.bgp.controlPlane: builtin, which announces all of them", "kube-vip can announce only one address, but %d are configured", n)
 	}
 	for i, s := range v.Spec.Static {
 		for j, n := range s.BGPNeighbors {
 			if strings.ContainsAny(n.MD5.Reveal(), ":,") {
-				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change it on both ends, or write network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot read")
+				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change it on both ends, or set network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot parse")
 			} else if n.MD5 != "" {
-				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker keeps it private", "kube-vip has the password in the environment of its pod, visible to anyone who may read pods in kube-system")
+				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker keeps it private", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
 			}
 		}
 	}
 	m := imageTag.FindStringSubmatch(bgp.KubeVIP.Image)
 	if m == nil {
-		v.errorf(image, "for example ghcr.io/kube-vip/kube-vip:v1.2.3", "%q is not an image name with a registry and a tag", abbreviate(bgp.KubeVIP.Image))
+		v.errorf(image, "for example ghcr.io/kube-vip/kube-vip:v1.2.3", "%q must be an image reference with a registry and a tag", abbreviate(bgp.KubeVIP.Image))
 		return
 	}
 	r := kubeVIPTag.FindStringSubmatch(m[1])
 	if r == nil {
-		v.errorf(image, "use a tag such as v1.2.3, optionally followed by a digest", "%q is not a release of kube-vip, so muster cannot know which settings it reads", abbreviate(m[1]))
+		v.errorf(image, "use a tag such as v1.2.3, optionally followed by a digest", "%q is not a kube-vip release tag, so muster cannot determine which settings it supports", abbreviate(m[1]))
 		return
 	}
 	major, _ := strconv.Atoi(r[1])
@@ -56,7 +56,7 @@ func (v *validator) kubeVIP() {
 	case major < 1 || major == 1 && minor < 2:
 		v.errorf(image, "use v1.2.0 or later", "kube-vip %s keeps announcing the endpoint after the API server has failed", m[1])
 	case major > 1 || minor > 2:
-		v.warnf(image, "muster writes settings for v1.2", "kube-vip %s is newer than this release of muster supports", m[1])
+		v.warnf(image, "muster generates configuration for v1.2", "kube-vip %s is newer than this release of muster supports", m[1])
 	}
 }
 
@@ -70,11 +70,11 @@ func (v *validator) services() {
 	v.name(bgpAt+".namespace", bgp.Namespace)
 	switch {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
-		v.errorf(bgpAt+".namespace", "remove it, or write services: metallb, calico or cilium", "is the namespace of a speaker that you install, and services is %s", bgp.Services)
+		v.errorf(bgpAt+".namespace", "remove it, or set services: metallb, calico or cilium", "only applies to a speaker that you install yourself, but services is %s", bgp.Services)
 	case bgp.Services == ServicesNone && len(pools) > 0:
-		v.errorf(at, "write network.bgp.services: builtin, or remove the pools", "nothing assigns these addresses to Services or announces them")
+		v.errorf(at, "set network.bgp.services: builtin, or remove the pools", "no speaker is configured to assign and announce these addresses")
 	case bgp.Services != ServicesNone && len(pools) == 0:
-		v.missing(at, "network.bgp.services: "+bgp.Services+" has nothing to announce: pools: [{name: public, addresses: [147.75.40.8/29]}]")
+		v.missing(at, "network.bgp.services: "+bgp.Services+" requires at least one pool, for example pools: [{name: public, addresses: [147.75.40.8/29]}]")
 	}
 	if n, k := v.Spec.Servers.Expect, v.Spec.Servers.ControlPlanes; n == k && n > 0 {
 		why, remedy := "", "raise spec.servers.expect above controlPlanes"
@@ -83,20 +83,20 @@ func (v *validator) services() {
 		switch {
 		case bgp.Services == ServicesNone:
 		case bgp.HoldsControlPlanes() && (bgp.Services != ServicesBuiltin || bgp.ControlPlane != SpeakerBuiltin):
-			why = "where " + bgp.ControlPlane + " holds the sessions with the routers"
+			why = "where " + bgp.ControlPlane + " holds the BGP sessions"
 		case skips != "" && v.Spec.Servers.Workloads != WorkloadsAll:
-			why = "and " + skips + " skips those, because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers"
-			remedy = "write spec.servers.workloads: all"
+			why = "and " + skips + " skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers"
+			remedy = "set spec.servers.workloads: all"
 		}
 		if why != "" {
-			v.warnf(bgpAt+".services", remedy, "no server announces Services until a worker joins: every one is a control plane, %s", why)
+			v.warnf(bgpAt+".services", remedy, "Services will not be announced until a worker joins: every server is a control plane, %s", why)
 		}
 	}
 	names := map[string]int{}
 	for i, p := range pools {
 		v.name(index(at, i)+".name", p.Name)
 		if j, twice := names[p.Name]; twice && p.Name != "" {
-			v.errorf(index(at, i)+".name", "give each pool its own", "%q is already used by pools[%d]", abbreviate(p.Name), j)
+			v.errorf(index(at, i)+".name", "pool names must be unique", "%q is already used by pools[%d]", abbreviate(p.Name), j)
 		}
 		names[p.Name] = i
 		for j, a := range p.Addresses {
@@ -112,7 +112,7 @@ func (v *validator) ownServices() {
 	bgp, lb := v.Spec.Network.BGP, v.Spec.Network.LoadBalancer
 	only := func(path string, given bool) {
 		if given && bgp.Services != ServicesBuiltin {
-			v.errorf(path, "remove it, or write network.bgp.services: builtin", "is used with services: builtin only, and it is %s", bgp.Services)
+			v.errorf(path, "remove it, or set network.bgp.services: builtin", "requires services: builtin, but services is %s", bgp.Services)
 		}
 	}
 	_, limited := v.values[limitAt]
@@ -126,7 +126,7 @@ func (v *validator) ownServices() {
 		}
 		for j, a := range p.Addresses {
 			if f := familyOf(a.Addr()); a.IsValid() && bgp.Services == ServicesBuiltin && !slices.Contains(families, f) && v.fine("spec.kubernetes.serviceSubnets") {
-				v.warnf(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), fmt.Sprintf("remove it; in a new cluster, add an IPv%d range to serviceSubnets and podSubnets", f), "no Service gets an address of %s: Services of this cluster are IPv%d only", a, 10-f)
+				v.warnf(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), fmt.Sprintf("remove it; in a new cluster, add an IPv%d range to serviceSubnets and podSubnets", f), "%s will not be used: Services in this cluster are IPv%d-only", a, 10-f)
 			}
 		}
 	}
@@ -134,7 +134,7 @@ func (v *validator) ownServices() {
 		return
 	}
 	if n := len(lb.Pools); n > 0 && retired == n {
-		v.warnf(at, "add a pool that is not retired", "new Services get no address: every pool is retired")
+		v.warnf(at, "add a pool that is not retired", "new Services cannot be assigned an address: every pool is retired")
 	}
 	if limited && v.fine(limitAt) {
 		v.prefixLimit(limitAt, bgp.MaxPrefixes)
@@ -144,7 +144,7 @@ func (v *validator) ownServices() {
 // prefixLimit checks that the Elastic IPs leave something of what routers accept.
 func (v *validator) prefixLimit(at string, limit int) {
 	if limit < 1 {
-		v.errorf(at, "write how many your routers accept from one server, or remove it", "with %d nothing could be announced", limit)
+		v.errorf(at, "set the number of prefixes that your routers accept per server, or remove it", "invalid value %d: must be at least 1", limit)
 		return
 	}
 	elastic := map[int]int{}
@@ -154,7 +154,7 @@ func (v *validator) prefixLimit(at string, limit int) {
 		}
 	}
 	if most := max(elastic[4], elastic[6]); most >= limit {
-		v.errorf(at, fmt.Sprintf("raise it above %d if your routers accept more, or remove an Elastic IP", most), "nothing is left for Services: routers accept %d from one server, and the Elastic IPs take %d", limit, most)
+		v.errorf(at, fmt.Sprintf("raise it above %d if your routers accept more, or remove an Elastic IP", most), "no prefixes are left for Services: routers accept %d per server, and the Elastic IPs use %d", limit, most)
 	}
 }
 
@@ -173,10 +173,10 @@ func (v *validator) pool(path string, p netip.Prefix) {
 	const most = 20
 	switch {
 	case p != p.Masked():
-		v.errorf(path, "write "+p.Masked().String(), "%s has host bits set", p)
+		v.errorf(path, "use "+p.Masked().String(), "%s has host bits set", p)
 	case !isUnicast(p.Addr()) || linkLocal[0].Overlaps(p) || linkLocal[1].Overlaps(p):
 		v.errorf(path, "use a range that the routers route to the servers", "%s cannot be announced", p)
 	case p.Addr().BitLen()-p.Bits() > most && p.Addr().Is4():
-		v.errorf(path, fmt.Sprintf("use a /%d or narrower", p.Addr().BitLen()-most), "%s is too wide for a pool", p)
+		v.errorf(path, fmt.Sprintf("use a /%d or smaller", p.Addr().BitLen()-most), "%s is too large for a pool", p)
 	}
 }

@@ -38,7 +38,7 @@ func (v *validator) static(server bool) {
 			private = private || !a.Public
 		}
 		if len(s.Addresses) > 0 && !private && v.fine(p+".addresses") {
-			v.errorf(p+".addresses", "add the private address, or remove public: true from one", "all are public, and muster listens on private addresses only")
+			v.errorf(p+".addresses", "add the private address, or remove public: true from one address", "all addresses are public, but muster only listens on private addresses")
 		}
 		for j, n := range s.BGPNeighbors {
 			v.neighbor(fmt.Sprintf("%s.bgpNeighbors[%d]", p, j), n)
@@ -68,9 +68,9 @@ func (v *validator) describesAll(at string, servers []StaticServer, server bool)
 		}
 	}
 	if expect := v.Spec.Servers.Expect; n == 0 {
-		v.missing(at, "platform static needs every server: - {match: {hostname: cp1}, id: cp1, hostname: cp1, addresses: [{address: 10.99.14.9/31, gateway: 10.99.14.8}]}")
+		v.missing(at, "platform static requires an entry for every server, for example - {match: {hostname: cp1}, id: cp1, hostname: cp1, addresses: [{address: 10.99.14.9/31, gateway: 10.99.14.8}]}")
 	} else if n < expect && v.fine("spec.servers.expect") && !server && !v.formed {
-		v.errorf(at, "describe every server that gets this user-data", "describes %s, but %s expected", count(n, "server"), are(expect, "server"))
+		v.errorf(at, "add an entry for every server that receives this user-data", "describes %s, but %s expected", count(n, "server"), are(expect, "server"))
 	} else if !server {
 		v.enough(servers)
 	}
@@ -88,7 +88,7 @@ func (v *validator) described(path string, s StaticServer) {
 	} {
 		switch at := path + "." + field.key; {
 		case s.Match.All && field.given:
-			v.errorf(at, "write it in a separate entry for that server", "cannot be the same for all servers")
+			v.errorf(at, "move it to a separate entry for that server", "cannot be set in an entry that matches all servers")
 		case v.Spec.Platform == PlatformStatic && !s.Match.All && !field.given:
 			v.missing(at, "for example "+field.key+": "+field.example)
 		}
@@ -127,20 +127,20 @@ func (v *validator) someNeighbor(servers []StaticServer) {
 	bgp := v.Spec.Network.BGP
 	if platform := v.Spec.Platform; platform != PlatformStatic {
 		if require := v.Spec.MetadataSource.RequireBGP; len(families) == 0 && slices.Contains(tellsNoBGP, platform) && require != nil && *require {
-			v.missing("spec.static", "platform "+platform+" does not report BGP neighbours: - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or write network.bgp.controlPlane: none")
+			v.missing("spec.static", "platform "+platform+" does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none")
 		}
 		return // the platform may tell more
 	}
 	switch {
 	case len(servers) == 0 || len(families) > 0:
 	case bgp.HoldsControlPlanes():
-		v.errorf("spec.static", "add bgpNeighbors to the servers that may become control planes, or write network.bgp.controlPlane: none", "no server has a BGP neighbour to announce the Elastic IPs to")
+		v.errorf("spec.static", "add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none", "no server has a BGP neighbour to announce the Elastic IPs to")
 	case bgp.Services != ServicesNone:
-		v.errorf("spec.static", "add bgpNeighbors to the servers that announce Services, or write network.bgp.services: none", "no server has a BGP neighbour to announce the pools to")
+		v.errorf("spec.static", "add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none", "no server has a BGP neighbour to announce the pools to")
 	}
 	reach := func(path string, a netip.Prefix) {
 		if f := familyOf(a.Addr()); len(servers) > 0 && len(families) > 0 && a.IsValid() && !families[f] {
-			v.errorf(path, fmt.Sprintf("add an entry with IPv%d peerIPs to bgpNeighbors of the servers that announce it", f), "no server has an IPv%d neighbour to announce %s to", f, a)
+			v.errorf(path, fmt.Sprintf("add an entry with IPv%d peerIPs to bgpNeighbors on the servers that announce it", f), "no server has an IPv%d neighbour to announce %s to", f, a)
 		}
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
@@ -184,10 +184,10 @@ func (v *validator) match(path string, m StaticMatch) {
 		v.errorf(path, "use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true", "has %d criteria, expected exactly one", given)
 	}
 	if _, err := net.ParseMAC(m.MAC); err != nil && m.MAC != "" {
-		v.errorf(path+".mac", "for example 52:54:00:12:34:56", "%q is not a MAC address", abbreviate(m.MAC))
+		v.errorf(path+".mac", "for example 52:54:00:12:34:56", "%q is not a valid MAC address", abbreviate(m.MAC))
 	}
 	if _, err := netip.ParseAddr(m.Address); err != nil && m.Address != "" {
-		v.errorf(path+".address", "for example 10.99.14.9, without a prefix length", "%q is not an IP address", abbreviate(m.Address))
+		v.errorf(path+".address", "for example 10.99.14.9, without a prefix length", "%q is not a valid IP address", abbreviate(m.Address))
 	}
 }
 
@@ -198,12 +198,12 @@ func (v *validator) staticAddress(path string, a StaticAddress) {
 	v.example(path+".address", a.Address.Addr())
 	switch g := a.Gateway; {
 	case !isUnicast(a.Address.Addr()):
-		v.errorf(path+".address", "write the server's address with the prefix length of its subnet", "%s cannot be the address of a server", a.Address)
+		v.errorf(path+".address", "use the server's address with the prefix length of its subnet", "%s is not a valid server address", a.Address)
 	case !g.IsValid():
 	case g == a.Address.Addr():
 		v.errorf(path+".gateway", "use the router's address in that subnet", "%s is the server's own address", g)
 	case !a.Address.Masked().Contains(g) && !g.IsLinkLocalUnicast():
-		v.errorf(path+".gateway", "use the router's address in that subnet, such as "+neighbourOf(a.Address).String()+"; and check the prefix length", "%s is not in %s, so the server cannot reach it", g, a.Address.Masked())
+		v.errorf(path+".gateway", "use the router's address in that subnet, such as "+neighbourOf(a.Address).String()+"; also check the prefix length", "%s is not in %s, so the server cannot reach it", g, a.Address.Masked())
 	}
 }
 
@@ -234,12 +234,12 @@ func (v *validator) neighbor(path string, n StaticNeighbor) {
 		}
 		p := index(path+".peerIPs", i)
 		if !isUnicast(a) {
-			v.errorf(p, "write the router's address", "%s cannot be the address of a router", a)
+			v.errorf(p, "use the router's address", "%s is not a valid router address", a)
 		}
 		if n.CustomerIP.IsValid() && n.CustomerIP.Is4() != a.Is4() && v.fine(path+".customerIP") {
-			v.errorf(p, "write one entry of bgpNeighbors per address family", "%s and customerIP %s are of different families", a, n.CustomerIP)
+			v.errorf(p, "use one bgpNeighbors entry per address family", "%s and customerIP %s are in different address families", a, n.CustomerIP)
 		} else if a.Is4() != n.PeerIPs[0].Is4() {
-			v.errorf(p, "write one entry of bgpNeighbors per address family", "%s and %s are of different families", a, n.PeerIPs[0])
+			v.errorf(p, "use one bgpNeighbors entry per address family", "%s and %s are in different address families", a, n.PeerIPs[0])
 		}
 	}
 }
@@ -247,7 +247,7 @@ func (v *validator) neighbor(path string, n StaticNeighbor) {
 // once reports a value that two servers have.
 func (v *validator) once(path string, seen map[string]int, value string, i int) {
 	if j, twice := seen[value]; twice && value != "" && j != i {
-		v.errorf(path, "give each server its own", "%q is already used by static[%d]", abbreviate(value), j)
+		v.errorf(path, "must be unique for each server", "%q is already used by static[%d]", abbreviate(value), j)
 		return
 	}
 	seen[value] = i

@@ -50,15 +50,15 @@ func (u Upkeep) Opens(now time.Time) (open bool, next time.Time, err error) {
 func (w Window) next(now time.Time) (time.Time, error) {
 	zone, err := time.LoadLocation(cmp.Or(w.Zone, "UTC"))
 	if err != nil {
-		return time.Time{}, fmt.Errorf("the time zone %q is not known here: install tzdata, or use UTC", w.Zone)
+		return time.Time{}, fmt.Errorf("unknown time zone %q: install tzdata, or use UTC", w.Zone)
 	}
 	from, err := time.Parse(timeOfDay, w.From)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("the window begins at %q, expected a time such as 02:00", w.From)
+		return time.Time{}, fmt.Errorf("invalid maintenance window start %q: expected a time such as 02:00", w.From)
 	}
 	to, err := time.Parse(timeOfDay, w.To)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("the window ends at %q, expected a time such as 05:00", w.To)
+		return time.Time{}, fmt.Errorf("invalid maintenance window end %q: expected a time such as 05:00", w.To)
 	}
 	length := to.Sub(from)
 	if length <= 0 {
@@ -100,17 +100,17 @@ func (v *validator) windows() {
 		p := index(at, i)
 		for j, day := range w.Days {
 			if !slices.Contains(weekdays, day) {
-				v.errorf(index(p+".days", j), "allowed: mon, tue, wed, thu, fri, sat, sun", "%q is not a day", abbreviate(day))
+				v.errorf(index(p+".days", j), "allowed: mon, tue, wed, thu, fri, sat, sun", "%q is not a valid day of the week", abbreviate(day))
 			}
 		}
 		v.distinct(p+".days", w.Days)
 		for key, text := range map[string]string{"from": w.From, "to": w.To} {
 			if _, err := time.Parse(timeOfDay, text); err != nil && text != "" {
-				v.errorf(p+"."+key, `for example "02:00"; midnight is "00:00"`, "%q is not a time of day", abbreviate(text))
+				v.errorf(p+"."+key, `for example "02:00"; midnight is "00:00"`, "%q is not a valid time of day", abbreviate(text))
 			}
 		}
 		if _, err := time.LoadLocation(w.Zone); err != nil || w.Zone == "Local" {
-			v.errorf(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a time zone", abbreviate(w.Zone))
+			v.errorf(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(w.Zone))
 		}
 	}
 }

@@ -1,89 +1,89 @@
-# The cluster file of muster: it describes what your servers become.
-# Every key is described in docs/cluster-file.md.
+# muster cluster file: the desired state of your cluster.
+# See docs/cluster-file.md for all keys.
 #
-#   userdata check               # problems by file:line:col, and the size
-#   userdata plan                # who becomes what, and what if some servers never boot
-#   userdata lock                # pins what servers install, unless all of it is in their image
-#   userdata render > user-data  # the same user-data for every server; the secret is in it
-#   userdata diff user-data      # later: what a change to this file means for running servers
+#   userdata check               # validate this file and show the user-data size
+#   userdata plan                # show server roles and what happens if servers fail to boot
+#   userdata lock                # pin the artifacts to install (not needed if the image has them all)
+#   userdata render > user-data  # generate the user-data for all servers; it contains the secret
+#   userdata diff user-data      # show how a later change to this file affects running servers
 #
-# Lines marked CHANGE have example addresses; `userdata check` warns until you replace them.
-# Editors check while you write, with `userdata schema > cluster.schema.json` and a first line
+# Lines marked CHANGE contain example addresses; `userdata check` warns until you replace them.
+# For validation in your editor, run `userdata schema > cluster.schema.json` and add the first line
 # "# yaml-language-server: $schema=cluster.schema.json".
 apiVersion: muster/v1alpha1
 kind: Cluster
 metadata:
   name: @NAME@
 spec:
-  # Random, new for every cluster: servers with another id never join this one.
+  # Random and unique to each cluster. Servers with a different id cannot join.
   id: "@ID@"
 
-  # Where a server learns its name and addresses. packet: the Packet / Equinix Metal document at
-  # URL/metadata. static: spec.static describes every server. auto, ec2, …: docs/platforms.md.
+  # The source of each server's name and addresses. packet: Packet / Equinix Metal metadata at
+  # URL/metadata. static: spec.static lists every server. For auto, ec2 and others, see docs/platforms.md.
   platform: packet
   metadata:
     url: http://192.0.2.254 # CHANGE
 
   servers:
-    # Every server that gets this user-data, workers included. All of them vote, and most of them (4
-    # of 5) must see each other before anything is created. Fixed once the cluster has formed: add
-    # more servers later with `userdata render --join`.
+    # The number of servers that receive this user-data, including workers. All of them vote, and a quorum
+    # (4 of 5) must be reachable before the cluster is created. Cannot be changed after the cluster has
+    # formed; to add servers later, use `userdata render --join`.
     expect: @EXPECT@
     controlPlanes: @PLANES@ # use 1, or 3 to tolerate one failure
     @WORKLOADS@
-    # Who may become a control plane; leave it out and every server may.
+    # The servers that can become control planes. By default, all servers are eligible.
     # eligible: {hostname: "cp-*"} # or {tag: muster-role}, {list: [cp-1, cp-2, cp-3]}
-    # Once the cluster has formed, the secret only lets a server knock. It gets in as known hardware,
-    # with an invitation (`userdata render --join --for 48h --servers 5`) or by `bootstrap approve`.
+    # Closed join policy: after the cluster has formed, the secret only allows a join request. A server needs
+    # known hardware, an invitation (`userdata render --join --for 48h --servers 5`) or `bootstrap approve`.
     enrol:
       by: known
       # inviters: [] # `userdata inviter` prints a key
 
-  # Private addresses of some founding servers. One that boots is enough for all to find each other.
+  # Private addresses of some founding servers. At least one of them must boot for discovery to work.
   discovery:
     - static: [192.0.2.9, 192.0.2.11, 192.0.2.13] # CHANGE
 
-  # Where servers get the agent. Leave it out when the agent is baked into the image.
+  # Where servers download the agent from. Omit this if the agent is included in the server image.
   # agent:
-  #   urls: ["https://mirror.example.net/bootstrap_linux_ARCH"] # ARCH becomes amd64 or arm64
+  #   urls: ["https://mirror.example.net/bootstrap_linux_ARCH"] # ARCH is replaced by amd64 or arm64
   #   sha256: {amd64: "", arm64: ""}                            # sha256sum of each file
 
   kubernetes:
     version: v1.36.3
-    # The API server's address for clients: an Elastic IP below, or, when something else leads to
-    # the control planes, {address: api.example.net:6443, external: true}.
+    # The address that clients use to reach the API server: one of the Elastic IPs below or, for an
+    # external load balancer, {address: api.example.net:6443, external: true}.
     endpoint: 198.51.100.92:6443 # CHANGE
-    # Neither may overlap your networks. One range per address family.
-    podSubnets: [172.16.0.0/12] # every server takes a /24
+    # The pod and Service ranges must not overlap your networks. Use one range per address family.
+    podSubnets: [172.16.0.0/12] # each node is allocated a /24
     serviceSubnets: [192.168.0.0/16]
-    # The API servers encrypt Secrets in etcd. muster's snapshots contain the key; for your own see
-    # docs/operations.md, "The key of Secrets".
+    # Encrypt Secrets at rest in etcd. muster's snapshots include the Secrets encryption key. If you take
+    # your own snapshots, see docs/operations.md, "The key of Secrets".
     encryptSecrets: true
 
   network:
-    # The network of the pods, installed by the control planes. For NetworkPolicies, which flannel
-    # ignores, write calico, or none and bring your own: the choice is fixed once the cluster has formed.
+    # The pod network that the control planes install. flannel does not enforce NetworkPolicies; if you need
+    # them, use calico, or use none and install your own. Cannot be changed after the cluster has formed.
     podNetwork: flannel
-    # Addresses that servers announce to their routers by BGP.
+    # Addresses that servers announce to their routers over BGP.
     elasticIPs:
       - {address: 198.51.100.92/32, on: control-planes} # CHANGE
-    # Services of type LoadBalancer get an address of these, which muster announces, too. Without a range
-    # that your routers route to the servers, remove both lines. For MetalLB, Calico or Cilium: docs/network.md.
+    # muster assigns addresses from this pool to LoadBalancer Services and announces them. If you have no range
+    # that is routed to the servers, remove both lines. For MetalLB, Calico or Cilium, see docs/network.md.
     bgp: {services: builtin}
     loadBalancer: {pools: [{name: public, addresses: [198.51.100.96/29]}]} # CHANGE
-    # On servers with a public address a firewall protects the ports of Kubernetes, NodePorts included.
-    # metadata: root also lets only root reach the metadata service, which hands out the secret.
+    # On servers with a public address, a firewall protects the Kubernetes ports, including NodePorts.
+    # Set metadata: root to allow only root to access the metadata service, which serves the secret.
     # firewall: {allow: [{port: 30443, from: [0.0.0.0/0, "::/0"]}], metadata: root}
 
-  # Manifests that the control planes apply in this order, after the pod network. Files beside this one
-  # become part of the user-data, whose size is limited; larger ones need a url and a sha256.
+  # Manifests that the control planes apply in order, after the pod network. Local files are embedded in
+  # the user-data, which has a size limit; use url and sha256 for large manifests.
   # addons:
   #   - {name: ingress, url: "https://mirror.example.net/ingress.yaml", sha256: "", wait: [{rollout: deployment/ingress, namespace: ingress}]}
   #   - {name: pools, file: pools.yaml}
 
-  # Snapshots of etcd outlive the control planes only with a public key of yours, from age-keygen.
-  # Reboots for the operating system, and a window for them and for upgrades: docs/maintenance.md.
+  # To restore an etcd snapshot after losing all control planes, you need an age recipient (from age-keygen).
+  # For automatic OS reboots and maintenance windows, see docs/maintenance.md.
   # upkeep: {snapshots: {recipients: []}}
 
-  # Ports of the agents, if the defaults are in use.
+  # Agent ports. Change them if the defaults are already in use.
   # ports: {gossip: 9760, agents: 9761, enrolment: 9762, directory: 9763}

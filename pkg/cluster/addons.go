@@ -13,42 +13,43 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Addon is a set of Kubernetes manifests that a control plane applies, server-side,
-// once the API server answers and all add-ons before it in the list are applied.
-// Exactly one of file, url and inline is set.
+// Addon is a set of Kubernetes manifests. A control plane applies it with server-side apply
+// once the API server is available and all preceding add-ons have been applied. Exactly one of
+// file, url and inline must be set.
 type Addon struct {
-	// Name is a DNS label, unique in the list.
+	// Name is the name of the add-on. Must be a DNS label and unique in the list.
 	Name string `yaml:"name" required:"true" example:"cni"`
-	// File is a path. A relative one is read beside the cluster file, and `userdata
-	// render` includes its content in the user-data, whose size is limited; an absolute
-	// one is read on the servers, from their image.
+	// File is the path of a manifest file. A relative path is resolved against the cluster file's
+	// directory, and `userdata render` embeds the content in the user-data, which has a size
+	// limit. An absolute path is read from the server image.
 	File string `yaml:"file,omitempty"`
-	// URL is where control planes download the manifests. Any server will do, because the
-	// sha256 is checked.
+	// URL is the URL from which the control planes download the manifests. The host does not need
+	// to be trusted, because the sha256 is verified.
 	URL string `yaml:"url,omitempty"`
-	// SHA256 is the sha256 of the file at the URL: 64 hex digits.
+	// SHA256 is the SHA-256 checksum of the file at url, as 64 hex digits.
 	SHA256 string `yaml:"sha256,omitempty"`
-	// Inline is the manifests themselves.
+	// Inline contains the manifests as an inline string.
 	Inline string `yaml:"inline,omitempty"`
-	// Wait lists what must be true before the next add-on is applied.
+	// Wait lists the conditions that must be met before the next add-on is applied.
 	Wait []AddonWait `yaml:"wait,omitempty"`
-	// Timeout is how long a wait, or an apply that fails, may last before it is reported
-	// as a problem; muster keeps trying. Default: 5m.
+	// Timeout is how long a wait or a failing apply can last before it is reported as a problem.
+	// muster keeps retrying after the timeout. Default: 5m.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
 }
 
-// AddonWait is one thing to wait for: a rollout, a condition, or a CRD.
+// AddonWait specifies a rollout, a status condition or a CRD to wait for.
 type AddonWait struct {
-	// Rollout is the KIND/NAME of a deployment, daemonset or statefulset whose pods
-	// must all be new and ready.
+	// Rollout is the KIND/NAME of a deployment, daemonset or statefulset whose pods must all be
+	// updated and ready.
 	Rollout string `yaml:"rollout,omitempty"`
-	// Condition must be true for the object in of, for example Available.
+	// Condition is the status condition, such as Available, that must be true for the object named
+	// in `of`.
 	Condition string `yaml:"condition,omitempty"`
-	// Of is the KIND/NAME that the condition belongs to.
+	// Of is the KIND/NAME of the object whose condition is checked.
 	Of string `yaml:"of,omitempty"`
 	// CRD is the name of a CustomResourceDefinition that must be served.
 	CRD string `yaml:"crd,omitempty"`
-	// Namespace is that of rollout or of.
+	// Namespace is the namespace of the object named in `rollout` or `of`.
 	Namespace string `yaml:"namespace,omitempty"`
 }
 

@@ -9,45 +9,44 @@ import (
 	"strings"
 )
 
-// Artifacts says what `userdata lock` pins, and where servers download it. With a lock
-// file beside the cluster file, servers install whatever their image lacks; without
-// one, everything must be in the image.
+// Artifacts configures what `userdata lock` pins and where servers download it from. If a lock
+// file exists next to the cluster file, servers install any artifacts that are missing from
+// their image. Otherwise, the image must contain all of them.
 type Artifacts struct {
-	// Mirrors are base URLs (http, https, or file for a disk in the server), tried in
-	// order; the word publishers stands for each project's own site. Below a base URL,
-	// files have the publisher's host and path, as `userdata lock --list` prints them and
-	// `wget -x` saves them. Default: publishers.
+	// Mirrors are base URLs (http, https, or file for a local disk), tried in order. The value
+	// publishers refers to each project's upstream site. Under a base URL, files are stored by
+	// upstream host and path, as printed by `userdata lock --list` and saved by `wget -x`.
+	// Default: publishers.
 	Mirrors []string `yaml:"mirrors,omitempty"`
-	// Architectures of the servers: amd64, arm64. Default: both.
+	// Architectures lists the CPU architectures of the servers: amd64, arm64. Default: both.
 	Architectures []string         `yaml:"architectures,omitempty"`
 	Versions      ArtifactVersions `yaml:"versions,omitempty"`
-	// Images are archives of container images, imported into containerd before kubeadm
-	// needs them, for sites without a registry.
+	// Images are container image archives for sites without a registry. They are imported into
+	// containerd before kubeadm needs them.
 	Images []ImageArchive `yaml:"images,omitempty"`
 }
 
-// ArtifactVersions are the releases of everything but Kubernetes, whose version is
-// kubernetes.version. By default they are those that this release of muster was built
-// for.
+// ArtifactVersions sets the versions of components other than Kubernetes, whose version is
+// kubernetes.version. The defaults are the versions that this muster release was built for.
 type ArtifactVersions struct {
-	// Agent is a release of muster. Without it the agent comes from agent.urls or from the
-	// image.
+	// Agent is the muster release to install. If unset, the agent comes from agent.urls or from
+	// the server image.
 	Agent string `yaml:"agent,omitempty"`
-	// Containerd is a release, v2.2.0 or later. Default: v2.3.4.
+	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.3.4.
 	Containerd string `yaml:"containerd,omitempty"`
-	// Runc is a release. Default: v1.4.3.
+	// Runc is the runc version. Default: v1.4.3.
 	Runc string `yaml:"runc,omitempty"`
-	// CNIPlugins is a release of containernetworking/plugins. Default: v1.9.1.
+	// CNIPlugins is the containernetworking/plugins version. Default: v1.9.1.
 	CNIPlugins string `yaml:"cniPlugins,omitempty"`
-	// Crictl is a release of cri-tools. Default: v1.36.0.
+	// Crictl is the cri-tools version. Default: v1.36.0.
 	Crictl string `yaml:"crictl,omitempty"`
 }
 
-// ImageArchive is a file as `docker save` or `ctr images export` makes it.
+// ImageArchive is an archive created by `docker save` or `ctr images export`.
 type ImageArchive struct {
-	// Name identifies the archive: lower-case letters, digits and hyphens.
+	// Name is the name of the archive. Must consist of lower-case letters, digits and hyphens.
 	Name string `yaml:"name" required:"true" example:"control-plane"`
-	// URLs are tried in order, with ARCH replaced by amd64 or arm64.
+	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64.
 	URLs []string `yaml:"urls" required:"true" example:"[http://10.0.0.5/images-ARCH.tar]"`
 }
 

@@ -10,12 +10,13 @@ import (
 // CloudExternal is the one value of Kubernetes.CloudProvider.
 const CloudExternal = "external"
 
-// CloudController says where the cloud controller manager comes from that
-// cloudProvider: external needs. Exactly one field is set.
+// CloudController specifies how the cloud controller manager required by cloudProvider:
+// external is installed. Exactly one field must be set.
 type CloudController struct {
-	// Addon is the name of the add-on that contains it.
+	// Addon is the name of the add-on that contains the cloud controller manager.
 	Addon string `yaml:"addon,omitempty" example:"ccm"`
-	// Manual says that you install it yourself once the API server answers.
+	// Manual indicates that you install the cloud controller manager yourself once the API server
+	// is available.
 	Manual bool `yaml:"manual,omitempty"`
 }
 

@@ -10,37 +10,37 @@ import (
 	"strings"
 )
 
-// Discovery is one way to find the first peers; exactly one field is set.
+// Discovery is a method for finding the first peers. Exactly one field must be set.
 type Discovery struct {
-	// Static lists private addresses of founding servers. One that boots is enough, so
-	// list a few.
+	// Static lists private addresses of founding servers. At least one of these servers must boot,
+	// so list several.
 	Static []netip.Addr `yaml:"static,omitempty"`
-	// Subnet probes every address of a range: private for the server's own private
-	// networks, according to the platform and its links, or a range such as 10.99.14.0/24.
-	// At most 4,096 addresses.
+	// Subnet is a range in which every address is probed: either a CIDR such as 10.99.14.0/24, or
+	// private for the server's private networks, as reported by the platform and the network
+	// interfaces. Limited to 4,096 addresses.
 	Subnet string `yaml:"subnet,omitempty"`
-	// DNS is a name whose A and AAAA records are servers. For a name that begins with an
-	// underscore, such as _muster._udp.example.net, SRV records are looked up.
+	// DNS is a DNS name whose A and AAAA records point to servers. If the name begins with an
+	// underscore, such as _muster._udp.example.net, SRV records are used.
 	DNS string `yaml:"dns,omitempty"`
-	// Multicast uses mDNS on the link of the private address. It reaches only servers on
-	// the same layer 2 network.
+	// Multicast enables mDNS discovery on the interface that has the private address. It only
+	// finds servers on the same layer 2 network.
 	Multicast bool      `yaml:"multicast,omitempty"`
 	PacketAPI PacketAPI `yaml:"packetAPI,omitempty"`
-	// EIP reads a private address from the certificate of the API server at
-	// kubernetes.endpoint. It is for servers that join a formed cluster.
+	// EIP reads a private address from the API server certificate at kubernetes.endpoint. Only for
+	// servers that join an existing cluster.
 	EIP bool `yaml:"eip,omitempty"`
 }
 
-// PacketAPI lists the devices of a project through an API like that of Packet and
-// Equinix Metal. It needs a read-only token, which then is part of the user-data.
+// PacketAPI discovers a project's devices through an API compatible with Packet and Equinix
+// Metal. It requires a read-only token, which is included in the user-data.
 type PacketAPI struct {
-	// URL is the base URL of the API; the list is at URL/projects/PROJECT/devices.
+	// URL is the base URL of the API. Devices are listed at URL/projects/PROJECT/devices.
 	URL string `yaml:"url" required:"true" example:"https://api.example.net/metal/v1"`
-	// Project is the project's ID.
+	// Project is the project ID.
 	Project string `yaml:"project" required:"true" example:"93125c2a-8b78-4d4f-a3c4-7367d6b7cca8"`
-	// Tag selects devices that have it.
+	// Tag limits discovery to devices with this tag.
 	Tag string `yaml:"tag,omitempty"`
-	// Metro selects devices in it.
+	// Metro limits discovery to devices in this metro.
 	Metro string `yaml:"metro,omitempty"`
 }
 

@@ -8,20 +8,22 @@ import (
 // Drain configures how pods are evicted before a server is upgraded, rebooted or removed.
 // Evictions always respect PodDisruptionBudgets.
 type Drain struct {
-	// Timeout is how long a drain may take, 1m to 168h. `bootstrap leave` uses its flag
-	// --drain-timeout instead. Default: 30m.
+	// Timeout is the maximum duration of a drain, from 1m to 168h. `bootstrap leave` uses its
+	// --drain-timeout flag instead. Default: 30m.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
-	// OnTimeout is what happens after the timeout: retry, the default, uncordons the node and
-	// tries again later; wait keeps the node cordoned and continues to drain it; proceed
-	// upgrades, reboots or removes the server with the remaining pods on it, unless one is protected.
+	// OnTimeout is the action to take when the timeout expires. retry uncordons the node and tries
+	// again later. wait keeps the node cordoned and continues draining. proceed upgrades, reboots
+	// or removes the server with the remaining pods on it, unless one of them is protected.
+	// Default: retry.
 	OnTimeout string `yaml:"onTimeout,omitempty" allowed:"retry wait proceed"`
-	// RetryAfter is the time between a timeout and the next attempt, 1m to 168h. Default: 1h.
+	// RetryAfter is the delay between a timeout and the next attempt, from 1m to 168h. Default:
+	// 1h.
 	RetryAfter time.Duration `yaml:"retryAfter,omitempty"`
-	// EmptyDir is what happens to pods with an emptyDir volume: evict, the default, deletes
-	// that data; protect blocks the drain until the pod is gone.
+	// EmptyDir is the policy for pods with an emptyDir volume. evict evicts them and deletes the
+	// volume's data. protect blocks the drain until they are gone. Default: evict.
 	EmptyDir string `yaml:"emptyDir,omitempty" allowed:"evict protect"`
-	// Unmanaged is what happens to pods without a controller: evict, the default, deletes
-	// them permanently; protect blocks the drain until the pod is gone.
+	// Unmanaged is the policy for pods without a controller. evict deletes them permanently.
+	// protect blocks the drain until they are gone. Default: evict.
 	Unmanaged string `yaml:"unmanaged,omitempty" allowed:"evict protect"`
 }
 

@@ -2,18 +2,20 @@ package cluster
 
 import "encoding/base64"
 
-// Enrol says who may join once the cluster has formed (docs/joining.md).
+// Enrol configures the join policy, which controls who can join after the cluster has formed
+// (see docs/joining.md).
 type Enrol struct {
-	// By is secret, the default: whoever has the user-data and reaches the private network.
-	// With known a server needs one of these: known hardware, an invitation, an approval, or,
-	// in the first 24 hours, a founding place that is still free.
+	// By selects the join policy. With secret (open), any server that has the user-data and access
+	// to the private network can join. With known (closed), a server needs known hardware, an
+	// invitation, an approval or, during the first 24 hours, an unclaimed founding server slot.
+	// Default: secret.
 	By string `yaml:"by,omitempty" allowed:"secret known"`
-	// Hardware lists servers that may join without a person. An endorsement key, as `bootstrap
-	// tpm` prints it, must be proved by its TPM. A hardware ID (32 hex digits) proves nothing:
-	// it admits the first server that claims it, as a worker.
+	// Hardware lists servers that can join without operator approval. An endorsement key, as
+	// printed by `bootstrap tpm`, must be proven by the server's TPM. A hardware ID (32 hex
+	// digits) cannot be verified: the first server that claims it is admitted, as a worker.
 	Hardware []string `yaml:"hardware,omitempty" example:"[4c4c454400513610804cb4c04f4a3132]"`
-	// Inviters are the public keys of those who may sign invitations. `userdata inviter`
-	// prints one.
+	// Inviters are the public keys that are allowed to sign invitations. Print a key with
+	// `userdata inviter`.
 	Inviters []string `yaml:"inviters,omitempty" example:"[11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=]"`
 }
 

@@ -5,41 +5,40 @@ import (
 	"slices"
 )
 
-// Firewall limits who may reach the ports of Kubernetes and muster: 6443, 10250,
-// 2379-2381, those of spec.ports, and NodePorts. They stay open to private ranges (RFC
-// 1918, RFC 4193), podSubnets, and the ranges listed here. All other ports are left
-// alone.
+// Firewall restricts access to the Kubernetes and muster ports: 6443, 10250, 2379-2381, the
+// ports in spec.ports, and NodePorts. These ports remain open to private ranges (RFC 1918, RFC
+// 4193), podSubnets, and the ranges configured in this section. Other ports are not affected.
 type Firewall struct {
-	// Mode is on, off, or auto: on if the server has a public address and its other
-	// addresses are in private ranges.
+	// Mode enables or disables the firewall. With auto, it is enabled if the server has a public
+	// address and its other addresses are in private ranges.
 	Mode string `yaml:"mode,omitempty" allowed:"auto on off"`
-	// Trusted are more ranges that may reach every protected port. Servers whose own
-	// network is not a private range must list it here.
+	// Trusted lists additional ranges that can access all protected ports. If the servers' network
+	// is not in a private range, it must be listed.
 	Trusted []netip.Prefix `yaml:"trusted,omitempty"`
-	// APIServerFrom are the ranges that may reach port 6443 of the Elastic IPs, or of
-	// every address with an external endpoint. Workers whose default route is public
-	// connect from their public addresses. Default: all.
+	// APIServerFrom lists the ranges that can access port 6443 on the Elastic IPs, or on all
+	// addresses if the endpoint is external. Workers with a public default route connect from
+	// their public addresses. Default: all sources.
 	APIServerFrom []netip.Prefix `yaml:"apiServerFrom,omitempty"`
-	// Allow opens some of the protected ports, usually NodePorts, to more ranges.
+	// Allow opens individual protected ports, usually NodePorts, to additional ranges.
 	Allow []Opening `yaml:"allow,omitempty"`
-	// Metadata is who may reach the metadata service, which hands out the user-data with
-	// its secret. root: only processes of root. Default: every process on the server,
-	// including pods with hostNetwork, because cloud controllers need it, and other pods
-	// where ports are not protected. Agents of the first release cannot read a file with
-	// this key.
+	// Metadata restricts access to the metadata service, which serves the user-data, including the
+	// cluster secret. With root, only processes running as root have access. By default, every
+	// process on the server has access, including hostNetwork pods, because cloud controllers
+	// require it. Other pods also have access on servers whose ports are not protected. Agents
+	// from the first release cannot read a file that sets this key.
 	Metadata string `yaml:"metadata,omitempty" allowed:"root"`
 }
 
 // MetadataRoot is the one value of Firewall.Metadata.
 const MetadataRoot = "root"
 
-// Opening is a port, or a range of ports, that more ranges may reach.
+// Opening is a firewall rule that opens a port or port range to additional sources.
 type Opening struct {
-	// Port is one of the protected ports, or the first of a range.
+	// Port is a protected port, or the first port of a range.
 	Port uint16 `yaml:"port" required:"true" example:"30443"`
 	// Through is the last port of the range.
 	Through uint16 `yaml:"through,omitempty"`
-	// From are the ranges that may reach it; 0.0.0.0/0 and ::/0 mean everyone.
+	// From lists the allowed source ranges. Use 0.0.0.0/0 and ::/0 to allow all sources.
 	From []netip.Prefix `yaml:"from" required:"true" example:"[0.0.0.0/0]"`
 }
 

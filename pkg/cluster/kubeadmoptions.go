@@ -1,126 +1,134 @@
 package cluster
 
-// Component is how a component of the control plane runs, on every control plane alike.
-// Names and values are those of kubeadm's ClusterConfiguration.
+// Component configures a control plane component on all control plane nodes. Field names and
+// values match kubeadm's ClusterConfiguration.
 type Component struct {
-	// ExtraArgs are arguments beside those of kubeadm and muster, such as {name: v, value: 4}.
-	// muster refuses those that it sets itself, and says where they come from.
+	// ExtraArgs are flags to pass in addition to those set by kubeadm and muster, such as {name:
+	// v, value: 4}. Flags that muster manages are rejected, with an error that explains how they
+	// are set.
 	ExtraArgs []ExtraArg `yaml:"extraArgs,omitempty"`
-	// ExtraVolumes are files and directories of the server that the component sees.
+	// ExtraVolumes are host files and directories to mount in the component's pod.
 	ExtraVolumes []ExtraVolume `yaml:"extraVolumes,omitempty"`
 }
 
-// EtcdOptions is how etcd runs on every control plane.
+// EtcdOptions configures etcd on all control plane nodes.
 type EtcdOptions struct {
-	// ExtraArgs are arguments beside those of kubeadm, such as {name: quota-backend-bytes,
-	// value: 8589934592}.
+	// ExtraArgs are flags to pass in addition to those set by kubeadm, such as {name:
+	// quota-backend-bytes, value: 8589934592}.
 	ExtraArgs []ExtraArg `yaml:"extraArgs,omitempty"`
 }
 
-// ExtraArg is an argument of a program.
+// ExtraArg is a command-line flag.
 type ExtraArg struct {
-	// Name is the name without dashes. A name may be given several times, if the program
-	// accepts that.
+	// Name is the flag name, without leading dashes. A name can be repeated if the component
+	// supports it.
 	Name string `yaml:"name" required:"true" example:"v"`
-	// Value is the value, in quotes or without.
+	// Value is the flag value. Quotes are optional.
 	Value string `yaml:"value" required:"true" text:"any" example:"4"`
 }
 
-// ExtraVolume is a path of the server that a component sees.
+// ExtraVolume is a host path that is mounted in a component's pod.
 type ExtraVolume struct {
-	// Name names the volume in the pod; unique in this list.
+	// Name is the name of the volume in the pod. Must be unique in the list.
 	Name string `yaml:"name" required:"true" example:"webhook"`
-	// HostPath is where it is on the server. Files must be in the image of the server, because
-	// the first control plane starts with them.
+	// HostPath is the path on the server. Files must be included in the server image, because the
+	// first control plane needs them at startup.
 	HostPath string `yaml:"hostPath" required:"true" example:"/etc/webhook"`
-	// MountPath is where the component sees it.
+	// MountPath is the path inside the container.
 	MountPath string `yaml:"mountPath" required:"true" example:"/etc/webhook"`
-	// ReadOnly keeps the component from writing there.
+	// ReadOnly mounts the volume read-only.
 	ReadOnly bool `yaml:"readOnly,omitempty"`
-	// PathType is what has to be at hostPath. With DirectoryOrCreate and FileOrCreate the
-	// kubelet creates what is missing.
+	// PathType is the required type of hostPath. With DirectoryOrCreate and FileOrCreate, the
+	// kubelet creates the path if it does not exist.
 	PathType string `yaml:"pathType,omitempty" allowed:"DirectoryOrCreate Directory FileOrCreate File Socket"`
 }
 
-// Audit has the API servers log who does what. There is no log without a policy.
+// Audit configures API server audit logging. Audit logging is disabled unless a policy is set.
 type Audit struct {
 	Policy AuditPolicy `yaml:"policy,omitempty"`
-	// Log is the file on each control plane, by default /var/log/kubernetes/audit.log.
+	// Log is the path of the audit log on each control plane. Default:
+	// /var/log/kubernetes/audit.log.
 	Log string `yaml:"log,omitempty" example:"/var/log/kubernetes/audit.log"`
-	// MaxAge is for how many days old files are kept, by default 30.
+	// MaxAge is the number of days to retain old log files. Default: 30.
 	MaxAge int `yaml:"maxAge,omitempty" example:"30"`
-	// MaxBackups is how many old files are kept, by default 10.
+	// MaxBackups is the number of old log files to retain. Default: 10.
 	MaxBackups int `yaml:"maxBackups,omitempty" example:"10"`
-	// MaxSize is the size in megabytes at which a new file begins, by default 100.
+	// MaxSize is the size in megabytes at which the log file is rotated. Default: 100.
 	MaxSize int `yaml:"maxSize,omitempty" example:"100"`
 }
 
-// AuditPolicy is a policy as in the documentation of Kubernetes ("Auditing"), which can be
-// copied here as it is. The first rule that matches a request decides.
+// AuditPolicy is a Kubernetes audit policy. Policies from the "Auditing" page of the
+// Kubernetes documentation can be copied unchanged. The first rule that matches a request
+// applies.
 type AuditPolicy struct {
-	// APIVersion may be left out.
+	// APIVersion is the API version of the policy. Optional.
 	APIVersion string `yaml:"apiVersion,omitempty" allowed:"audit.k8s.io/v1"`
-	// Kind may be left out.
+	// Kind is the kind of the policy object. Optional.
 	Kind string `yaml:"kind,omitempty" allowed:"Policy"`
-	// Rules are tried in this order.
+	// Rules are the audit rules, evaluated in order.
 	Rules []AuditRule `yaml:"rules,omitempty"`
-	// OmitStages are stages of requests that are not logged.
+	// OmitStages lists the request stages for which no events are logged.
 	OmitStages []string `yaml:"omitStages,omitempty" example:"[RequestReceived]"`
-	// OmitManagedFields leaves managedFields out of logged objects.
+	// OmitManagedFields omits managedFields from logged objects.
 	OmitManagedFields bool `yaml:"omitManagedFields,omitempty"`
 }
 
-// AuditRule says how much is logged of some requests; a rule without conditions matches all.
+// AuditRule sets the audit level for matching requests. A rule without conditions matches all
+// requests.
 type AuditRule struct {
-	// Level is how much is logged.
+	// Level is the audit level at which matching requests are logged.
 	Level string `yaml:"level" required:"true" allowed:"None Metadata Request RequestResponse"`
-	// Users are user names.
+	// Users are the user names that the rule applies to.
 	Users []string `yaml:"users,omitempty"`
-	// UserGroups are groups of users.
+	// UserGroups are the user groups that the rule applies to.
 	UserGroups []string `yaml:"userGroups,omitempty"`
-	// Verbs are verbs such as get, create and delete.
+	// Verbs are the verbs that the rule applies to, such as get, create and delete.
 	Verbs []string `yaml:"verbs,omitempty"`
-	// Resources are kinds of objects.
+	// Resources are the resources that the rule applies to.
 	Resources []AuditResource `yaml:"resources,omitempty"`
-	// Namespaces are namespaces; "" selects objects that are in none.
+	// Namespaces are the namespaces that the rule applies to. The empty string "" matches
+	// cluster-scoped resources.
 	Namespaces []string `yaml:"namespaces,omitempty" text:"any"`
-	// NonResourceURLs are paths such as /healthz*.
+	// NonResourceURLs are the URL paths that the rule applies to, such as /healthz*.
 	NonResourceURLs []string `yaml:"nonResourceURLs,omitempty"`
-	// OmitStages are stages that are not logged of these requests, beside the policy's.
+	// OmitStages lists the stages to omit for matching requests, in addition to the policy's
+	// omitStages.
 	OmitStages []string `yaml:"omitStages,omitempty" example:"[RequestReceived]"`
-	// OmitManagedFields overrides that of the policy.
+	// OmitManagedFields overrides the policy's omitManagedFields for matching requests.
 	OmitManagedFields *bool `yaml:"omitManagedFields,omitempty"`
 }
 
-// AuditResource selects objects of an API group.
+// AuditResource selects resources in an API group.
 type AuditResource struct {
-	// Group is the API group; "", or none, is that of pods and Secrets.
+	// Group is the name of the API group. If empty or unset, the core API group is used.
 	Group string `yaml:"group,omitempty" text:"any" example:"apps"`
-	// Resources are kinds such as secrets, or pods/log; none means all of the group.
+	// Resources are the resources to match, such as secrets or pods/log. An empty list matches all
+	// resources in the group.
 	Resources []string `yaml:"resources,omitempty"`
-	// ResourceNames are names of objects.
+	// ResourceNames are the object names to match.
 	ResourceNames []string `yaml:"resourceNames,omitempty"`
 }
 
-// OIDC lets people log in with tokens of an OpenID Connect provider. What they may do is for
-// RoleBindings to say.
+// OIDC configures user authentication with tokens from an OpenID Connect provider. Use
+// RoleBindings to grant permissions to these users.
 type OIDC struct {
-	// Issuer is the provider's URL, as in the tokens' claim iss.
+	// Issuer is the provider's URL. Must match the iss claim of the tokens.
 	Issuer string `yaml:"issuer,omitempty" example:"https://login.example.net"`
-	// ClientID is what the provider calls the cluster: the tokens' claim aud.
+	// ClientID is the cluster's client ID at the provider. Must match the aud claim of the tokens.
 	ClientID string `yaml:"clientID,omitempty" example:"kubernetes"`
-	// UsernameClaim is the claim with the user's name, by default sub.
+	// UsernameClaim is the claim to use as the user name. Default: sub.
 	UsernameClaim string `yaml:"usernameClaim,omitempty" example:"email"`
-	// UsernamePrefix is put before the name. By default it is the issuer with a #, and nothing
-	// for email; - is nothing.
+	// UsernamePrefix is the prefix added to user names. Use - to disable the prefix. Default: the
+	// issuer followed by #, or no prefix if usernameClaim is email.
 	UsernamePrefix string `yaml:"usernamePrefix,omitempty" example:"\"oidc:\""`
-	// GroupsClaim is the claim with the user's groups; by default there are none.
+	// GroupsClaim is the claim to use as the user's groups. If unset, no groups are read from the
+	// token.
 	GroupsClaim string `yaml:"groupsClaim,omitempty" example:"groups"`
-	// GroupsPrefix is put before each group.
+	// GroupsPrefix is the prefix added to group names.
 	GroupsPrefix string `yaml:"groupsPrefix,omitempty" example:"\"oidc:\""`
-	// RequiredClaims are claims that a token needs, with their values.
+	// RequiredClaims are claims that must be present in a token, with their required values.
 	RequiredClaims map[string]string `yaml:"requiredClaims,omitempty" text:"any" example:"{hd: example.net}"`
-	// CA is the certificate of the authority that signed the provider's, as PEM. By default
-	// those of the API server's image are trusted.
+	// CA is the PEM-encoded certificate of the CA that signed the provider's certificate. Default:
+	// the CAs trusted by the API server image.
 	CA string `yaml:"ca,omitempty" example:"|"`
 }

@@ -23,23 +23,23 @@ type Lock struct {
 	Images []LockedImage `yaml:"images,omitempty"`
 }
 
-// Pin is one artifact with its digests.
+// Pin is an artifact and its digests.
 type Pin struct {
-	// Name is the artifact's name, such as kubelet.
+	// Name is the name of the artifact, such as kubelet.
 	Name string `yaml:"name" required:"true" example:"kubelet"`
-	// Version is its release; empty for files without one.
+	// Version is the version of the artifact. Empty for unversioned files.
 	Version string `yaml:"version,omitempty"`
-	// URLs are tried in order, with ARCH replaced by amd64 or arm64.
+	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64.
 	URLs  []string `yaml:"urls" required:"true" example:"[https://dl.k8s.io/release/v1.36.3/bin/linux/ARCH/kubelet]"`
 	AMD64 Digest   `yaml:"amd64,omitempty"`
 	ARM64 Digest   `yaml:"arm64,omitempty"`
 }
 
-// Digest identifies a file.
+// Digest identifies a file by its checksum and size.
 type Digest struct {
-	// SHA256 is 64 hex digits.
+	// SHA256 is the SHA-256 checksum of the file, as 64 hex digits.
 	SHA256 string `yaml:"sha256" required:"true" example:"\"9f86…\", made by userdata lock"`
-	// Size is in bytes.
+	// Size is the size of the file in bytes.
 	Size int64 `yaml:"size" required:"true" example:"58523812"`
 }
 

@@ -15,39 +15,40 @@ const (
 	WorkloadsAll     = "all"
 )
 
-// NodeRule gives labels and taints to nodes, before ordinary pods run there. If several
-// rules set the same label, or a taint with the same key and effect, the last one counts.
-// `bootstrap apply` changes existing nodes: muster removes only what it has set, and what
-// you change with kubectl stays.
+// NodeRule assigns labels and taints to nodes before workloads are scheduled on them. If
+// several rules set the same label, or a taint with the same key and effect, the last rule
+// takes precedence. `bootstrap apply` updates existing nodes. muster only removes labels and
+// taints that it set, and preserves changes made with kubectl.
 type NodeRule struct {
 	Match NodeMatch `yaml:"match"`
-	// Labels are the labels to set, with any prefix that Kubernetes allows, also those that a
-	// kubelet may not set itself, such as node-role.kubernetes.io/gpu.
+	// Labels are the labels to set. Any valid prefix is allowed, including prefixes that a kubelet
+	// cannot set on its own node, as in node-role.kubernetes.io/gpu.
 	Labels map[string]string `yaml:"labels,omitempty" text:"any" example:"{rack: \"7\"}"`
-	// Taints keep away pods that do not tolerate them.
+	// Taints are the taints to set. They repel pods that do not tolerate them.
 	Taints []NodeTaint `yaml:"taints,omitempty"`
 }
 
 // NodeMatch selects nodes. If several fields are set, all of them must match.
 type NodeMatch struct {
-	// Hostname is a pattern for node names, as in servers.eligible.
+	// Hostname is a glob pattern for node names, as in servers.eligible.
 	Hostname string `yaml:"hostname,omitempty" example:"gpu-*"`
-	// Tag is a whole metadata tag, such as gpu or rack=7. Every server reports its own.
+	// Tag matches a complete metadata tag, such as gpu or rack=7. Each server reports its own
+	// tags.
 	Tag string `yaml:"tag,omitempty" example:"rack=7"`
-	// Role is the role of the server in the cluster.
+	// Role matches the server's role in the cluster.
 	Role string `yaml:"role,omitempty" allowed:"control-plane worker"`
 	// All matches every node.
 	All bool `yaml:"all,omitempty"`
 }
 
-// NodeTaint is a taint, as Kubernetes has them.
+// NodeTaint is a Kubernetes node taint.
 type NodeTaint struct {
-	// Key is its name, such as gpu or example.net/gpu.
+	// Key is the taint key, such as gpu or example.net/gpu.
 	Key string `yaml:"key" required:"true" example:"gpu"`
-	// Value is compared by pods that tolerate only one value.
+	// Value is the taint value, which a toleration can require.
 	Value string `yaml:"value,omitempty" example:"a100"`
-	// Effect is what happens to pods that do not tolerate it. NoExecute also evicts those
-	// that run there.
+	// Effect is the effect on pods that do not tolerate the taint. NoExecute also evicts pods that
+	// are already running on the node.
 	Effect string `yaml:"effect" required:"true" allowed:"NoSchedule PreferNoSchedule NoExecute"`
 }
 

@@ -23,23 +23,24 @@ const intro = `# The cluster file
 
 <!-- Generated from pkg/cluster by its tests: go test ./pkg/cluster -run TestReference -update -->
 
-One YAML document describes what your servers become. ` + "`userdata init NAME`" + ` writes one with comments,
-` + "`userdata check`" + ` reports its problems, ` + "`userdata render`" + ` turns it into user-data.
+The cluster file is a single YAML document that describes your cluster. ` + "`userdata init NAME`" + ` creates a commented file,
+` + "`userdata check`" + ` validates it, and ` + "`userdata render`" + ` converts it to user-data.
 
-It is read strictly. Unknown keys, keys that are given twice, a second document, values of the wrong type, overlapping ranges and
-an endpoint that nothing announces are errors. All of them are reported at once, with line and column:
+Validation is strict. Unknown keys, duplicate keys, multiple documents, values of the wrong type, overlapping ranges and
+an endpoint that is not announced are errors. All errors are reported together, each with its line and column:
 
 ` + "```" + `
 %s
 ` + "```" + `
 
-A warning does not stop the file from being used. Anchors and aliases are not supported. The secret has its own file.
+Warnings do not prevent the file from being used. Anchors and aliases are not supported. The cluster secret is stored in a separate file.
 
-Files from Windows editors, PowerShell's ` + "`>`" + ` and web forms are accepted, here and wherever muster reads what people write: UTF-16, a byte order
-mark, Windows line endings. Invisible characters, such as the no-break space of a web page, do no harm in comments and quotes; elsewhere they are
-reported. Programs that read YAML 1.1 (Ansible, PyYAML, Ruby) turn ` + "`on` and `yes` into `true`" + `: muster reads it as the original word where that is clear.
+muster accepts UTF-16, byte order marks and Windows line endings in the cluster file and in all other user-supplied files, so you can use Windows
+editors, PowerShell's ` + "`>`" + ` and web forms. Invisible characters, such as a no-break space copied from a web page, are allowed in comments and quoted
+strings, and are reported as errors elsewhere. YAML 1.1 tools (Ansible, PyYAML, Ruby) convert ` + "`on` and `yes` to `true`" + `. muster restores the
+original value where it is unambiguous.
 
-A complete file:
+The following example is a complete cluster file:
 
 ` + "```yaml" + `
 %s` + "```" + `
@@ -57,8 +58,8 @@ func reference(t *testing.T) string {
 	fmt.Fprintf(&b, intro, strings.Join(lines, "\n"), good)
 	defaults := withDefaults(Cluster{Spec: Spec{Platform: PlatformPacket}})
 	section(&b, docs, "", reflect.ValueOf(defaults))
-	fmt.Fprintf(&b, "\n## Versions of Kubernetes\n\nSupported: %s. From these patch releases on, `kubeadm init` talks only to the API server on its own server.\nEarlier ones use the endpoint, but the Elastic IP is not announced until that API server is healthy.\n", AcceptedVersions)
-	b.WriteString("\n## Ports in use\n\n`spec.ports` must not use them:\n\n| ports | used by |\n|---|---|\n")
+	fmt.Fprintf(&b, "\n## Kubernetes versions\n\nThe supported versions are %s. Starting with these patch releases, `kubeadm init` connects only to the local API server.\nEarlier releases connect through the endpoint, which fails because the Elastic IP is not announced until that API server is healthy.\n", AcceptedVersions)
+	b.WriteString("\n## Ports in use\n\n`spec.ports` must not use the following ports:\n\n| ports | used by |\n|---|---|\n")
 	for _, p := range takenPorts {
 		ports := fmt.Sprint(p.from)
 		if p.to != p.from {
@@ -108,11 +109,11 @@ func comments(t *testing.T) map[string]string {
 // section writes the table of one struct, then those of the structs in it.
 func section(b *strings.Builder, docs map[string]string, path string, v reflect.Value) {
 	t := v.Type()
-	title := "The document"
+	title := "Top-level fields"
 	if path != "" {
 		title = "`" + path + "`"
 	}
-	fmt.Fprintf(b, "\n## %s\n\n%s\n\n| key | value | default | example | meaning |\n|---|---|---|---|---|\n", title, sentence(docs[t.Name()], t.Name()))
+	fmt.Fprintf(b, "\n## %s\n\n%s\n\n| key | type | default | example | description |\n|---|---|---|---|---|\n", title, sentence(docs[t.Name()], t.Name()))
 	type child struct {
 		path string
 		v    reflect.Value
@@ -163,17 +164,17 @@ func typeWords(t reflect.Type) string {
 	case t.Kind() == reflect.Slice && t.Elem() == addrType:
 		return "list of IP addresses"
 	case t.Kind() == reflect.Slice && t.Elem() == prefixType:
-		return "list of addresses with a prefix length"
+		return "list of CIDRs"
 	case t.Kind() == reflect.Uint16:
-		return "a port, 1 to 65535"
+		return "port (1 to 65535)"
 	case t.Kind() == reflect.Int64 && t != durationType:
-		return "a whole number of bytes"
+		return "integer (bytes)"
 	case t.Kind() == reflect.Slice:
-		return "list of words"
+		return "list of strings"
 	case t.Kind() == reflect.Map, containsOthers(t):
 		return "mapping"
 	}
-	return wanted(t)
+	return strings.TrimPrefix(strings.TrimPrefix(wanted(t), "an "), "a ")
 }
 
 // defaultWords says what an absent field means.

@@ -4,15 +4,15 @@ import (
 	"net/url"
 )
 
-// Report sends a server's progress to others: at each phase a POST of {"state":
-// "running", "code": 1002, "message": "k8s-bgp/cp1: roll-call"}. It is best effort,
-// and nothing waits for it.
+// Report configures progress reporting. At each phase, a server sends a POST request such as
+// {"state": "running", "code": 1002, "message": "k8s-bgp/cp1: roll-call"}. Delivery is best
+// effort and never blocks the server.
 type Report struct {
-	// UserState reports to the platform, if its metadata has an address for that
-	// (user_state_url). Default: true. Phone-home is never called.
+	// UserState enables reporting to the platform, if its metadata provides a user_state_url. The
+	// phone-home URL is never called. Default: true.
 	UserState *bool `yaml:"userState,omitempty"`
-	// Webhook is an http or https URL that gets the same report. Its path is often a
-	// secret, so it is never logged; but it is part of the user-data.
+	// Webhook is an http or https URL that receives the same reports. The path is never logged,
+	// because it often contains a secret. However, the URL is included in the user-data.
 	Webhook string `yaml:"webhook,omitempty"`
 }
 

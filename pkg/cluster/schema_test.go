@@ -24,7 +24,7 @@ func TestSchemaIsOfTheTypes(t *testing.T) {
 	root := g.object(reflect.ValueOf(defaults))
 	root["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	root["$id"] = "https://github.com/mustermetal/muster/cluster.schema.json"
-	root["title"] = "The cluster file of muster, " + APIVersion
+	root["title"] = "muster cluster file, " + APIVersion
 	root["$defs"] = g.defs
 	var got bytes.Buffer
 	e := json.NewEncoder(&got)

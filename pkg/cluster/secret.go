@@ -31,16 +31,17 @@ func (s Secret) GoString() string { return s.String() }
 // LogValue hides the value from log/slog.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// SecretSource is where `userdata render` gets the secret, if not from NAME.secret
-// beside the cluster file. At most one field is set; paths and commands refer to the
-// machine that renders.
+// SecretSource specifies where `userdata render` reads the cluster secret from. By default, it
+// reads NAME.secret next to the cluster file. At most one field can be set. Paths and commands
+// refer to the machine that runs `userdata render`.
 type SecretSource struct {
-	// Exec is a command and its arguments; what it prints is the secret.
+	// Exec is a command, with its arguments, that prints the secret.
 	Exec []string `yaml:"exec,omitempty"`
-	// Env is a variable that your secret store sets.
+	// Env is the name of an environment variable that contains the secret, for example one set by
+	// your secret store.
 	Env string `yaml:"env,omitempty"`
-	// File is relative to the cluster file; one that ends in .age is decrypted with
-	// `--identity`.
+	// File is the path of the secret file, relative to the cluster file. A file that ends in .age
+	// is decrypted with `--identity`.
 	File string `yaml:"file,omitempty"`
 }
 

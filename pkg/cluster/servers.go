@@ -2,41 +2,43 @@ package cluster
 
 import "time"
 
-// Servers says how many servers there are, and which may become control planes.
+// Servers specifies the number of servers and which of them can become control planes.
 type Servers struct {
-	// Expect is N, the number of servers that get the founding user-data, workers
-	// included: 1 to 1000. All of them vote. It is fixed once the cluster has formed.
+	// Expect is the number of servers (N) that receive the founding user-data, including workers,
+	// from 1 to 1000. All of them vote. Cannot be changed after the cluster has formed.
 	Expect int `yaml:"expect" required:"true" example:"5"`
-	// ControlPlanes is K, how many of them become control planes: 1 or 3, rarely 5 or 7.
-	// If more servers are eligible, those behind different top-of-rack switches are
-	// preferred, where the platform names the switches (switch_short_id).
+	// ControlPlanes is the number of servers (K) that become control planes: usually 1 or 3,
+	// rarely 5 or 7. If more servers are eligible and the platform reports top-of-rack switches
+	// (switch_short_id), servers on different switches are preferred.
 	ControlPlanes int      `yaml:"controlPlanes" required:"true" example:"3"`
 	Eligible      Eligible `yaml:"eligible,omitempty"`
-	// Workloads is where ordinary pods run and load balancers send traffic for Services: on
-	// workers, the default, or on all servers. Use all where every server is a control plane.
+	// Workloads selects the nodes that run workloads and receive load balancer traffic for
+	// Services: only workers, or all servers. Use all if every server is a control plane. Default:
+	// workers.
 	Workloads string `yaml:"workloads,omitempty" allowed:"workers all"`
-	// Quorum is how many of the N servers must be visible and agree before anything is
-	// created: safe = N - (N-1)/3, majority = N/2 + 1. With majority, one server that
-	// loses its disk at the wrong moment can lead to two clusters.
+	// Quorum determines how many of the N servers must be reachable and agree before the cluster
+	// is created: safe = N - (N-1)/3, majority = N/2 + 1. With majority, a single server losing
+	// its disk during cluster formation can result in two separate clusters.
 	Quorum string `yaml:"quorum,omitempty" allowed:"safe majority"`
-	// Electors are hardware IDs (32 hex digits). If given, only these servers vote, and N
-	// is their number: a server that got the user-data by mistake then has no vote.
+	// Electors lists the hardware IDs (32 hex digits) of the voting servers. If set, only these
+	// servers vote and N is the length of the list, so a server that received the user-data by
+	// mistake cannot vote.
 	Electors []string `yaml:"electors,omitempty"`
 	Replace  Replace  `yaml:"replace,omitempty"`
 	Enrol    Enrol    `yaml:"enrol,omitempty"`
 }
 
-// Replace says how a reinstalled server gets its former place back: the same hardware,
-// with the same name and address.
+// Replace configures how a reinstalled server with the same hardware, name and address
+// replaces its previous instance.
 type Replace struct {
-	// By is who decides. auto, the default: the control planes, once the previous instance
-	// has not been visible for the time in after, and all other members of etcd are
-	// healthy. operator: only whoever runs `bootstrap replace`.
+	// By determines who approves the replacement. With auto, the control planes approve it once
+	// the previous instance has been unreachable for the duration in `after` and all other etcd
+	// members are healthy. With operator, an operator must run `bootstrap replace`. Default: auto.
 	By string `yaml:"by,omitempty" allowed:"auto operator"`
-	// After is that time, 1m to 24h, by default 10m. Make it longer than your servers take
-	// to reboot: it protects against a wrong hardware ID, when two servers share one or
-	// somebody with the user-data claims it. Gossip needs a minute to be sure that a
-	// server is gone.
+	// After is how long the previous instance must be unreachable, from 1m to 24h. Set it longer
+	// than your servers take to reboot. The delay protects against a hardware ID that two servers
+	// share, or that is spoofed by someone with the user-data. Gossip needs one minute to confirm
+	// that a server is down. Default: 10m.
 	After time.Duration `yaml:"after,omitempty"`
 }
 
@@ -46,32 +48,34 @@ const (
 	ReplaceOperator = "operator"
 )
 
-// Join turns the user-data into that of a server that joins a formed cluster: it never
-// votes, and does not count as expected. `userdata render --join --ca HASH` adds it.
+// Join marks the user-data as joining user-data for an existing cluster. A joining server
+// never votes and does not count towards servers.expect. Added by `userdata render --join --ca
+// HASH`.
 type Join struct {
-	// CA is the hash of the cluster CA's public key, as kubeadm pins it: the server
-	// accepts no other cluster. `bootstrap status -o json` shows it as caHash.
+	// CA is the hash of the cluster CA's public key, in kubeadm's format. The server only joins a
+	// cluster with this CA. `bootstrap status -o json` shows it as caHash.
 	CA string `yaml:"ca" required:"true" example:"sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"`
-	// Invitation lets the server through a closed door. `userdata render --join --for 48h
-	// --servers 5` signs and adds it.
+	// Invitation allows the server to join when the join policy is closed. Signed and added by
+	// `userdata render --join --for 48h --servers 5`.
 	Invitation Secret `yaml:"invitation,omitempty"`
 }
 
-// Eligible selects the servers that may become control planes. At most one field is
-// set; by default all servers may.
+// Eligible selects the servers that can become control planes. At most one field can be set.
+// By default, all servers are eligible.
 type Eligible struct {
-	// Tag is a metadata tag, either the whole tag or the KEY of KEY=control-plane.
+	// Tag selects servers that have this metadata tag, either as the complete tag or as the KEY in
+	// KEY=control-plane.
 	Tag string `yaml:"tag,omitempty"`
-	// Hostname is a pattern for node names, such as cp-* (path.Match of Go), in upper or
-	// lower case. It matches the whole name, or the name without its domain.
+	// Hostname is a case-insensitive glob pattern for node names, such as cp-* (Go path.Match
+	// syntax). It is matched against the name with and without its domain.
 	Hostname string `yaml:"hostname,omitempty"`
-	// List is a list of node names, in upper or lower case. cp1 also matches
-	// cp1.example.net, and the other way round, unless that is ambiguous in the list.
+	// List is a case-insensitive list of node names. cp1 also matches cp1.example.net, and vice
+	// versa, unless the match is ambiguous.
 	List []string `yaml:"list,omitempty"`
-	// All makes every server eligible; so does an empty eligible.
+	// All makes every server eligible. Equivalent to leaving eligible empty.
 	All bool `yaml:"all,omitempty"`
-	// None makes this server ineligible. It is used only in user-data for a single server:
-	// `userdata render --role worker` writes it.
+	// None makes this server ineligible. Only valid in user-data for a single server. Set by
+	// `userdata render --role worker`.
 	None bool `yaml:"none,omitempty"`
 }
 

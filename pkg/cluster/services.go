@@ -5,54 +5,60 @@ import (
 	"slices"
 )
 
-// BGP says who announces what. A server has one BGP session with each router: where
-// the control planes' speaker has the sessions, the speaker for Services runs on the
-// other servers only.
+// BGP configures which speakers announce which addresses. A server has one BGP session per
+// router, so the Service speaker does not run on servers where the control plane speaker holds
+// the sessions.
 type BGP struct {
-	// ControlPlane is who announces the Elastic IPs of the control planes: the built-in
-	// speaker, kube-vip as a static pod, or nobody. Default: builtin if there are any.
+	// ControlPlane is the speaker that announces the control plane's Elastic IPs: the built-in
+	// speaker, kube-vip as a static pod, or none. Default: builtin if any Elastic IPs are
+	// configured.
 	ControlPlane string  `yaml:"controlPlane,omitempty" allowed:"builtin kube-vip none"`
 	KubeVIP      KubeVIP `yaml:"kubeVIP,omitempty"`
-	// Services is who assigns and announces the addresses of Services of type
-	// LoadBalancer: muster itself (builtin), or a speaker that you install, whose
-	// configuration `bootstrap net render` prints on a server.
+	// Services is the speaker that assigns and announces addresses for Services of type
+	// LoadBalancer: muster (builtin), or a speaker that you install. To print the configuration
+	// for that speaker, run `bootstrap net render` on a server.
 	Services string `yaml:"services,omitempty" allowed:"none builtin metallb calico cilium"`
-	// MaxPrefixes is how many addresses of one family a router accepts from one server,
-	// Elastic IPs included. With services: builtin, no more are assigned. Default: 10 on
-	// platform packet, whose routers close the session at the eleventh, else no limit.
+	// MaxPrefixes is the number of addresses per address family, including Elastic IPs, that a
+	// router accepts from one server. With services: builtin, muster assigns no addresses beyond
+	// this limit. Default: 10 on platform packet, whose routers close the session when the limit
+	// is exceeded; otherwise unlimited.
 	MaxPrefixes int `yaml:"maxPrefixes,omitempty" example:"10"`
-	// Namespace is where the speaker for Services that you install runs and reads
-	// passwords. Default: metallb-system, calico-system or, for Cilium, kube-system.
+	// Namespace is the namespace in which the Service speaker that you install runs and reads its
+	// passwords. Default: metallb-system for MetalLB, calico-system for Calico, kube-system for
+	// Cilium.
 	Namespace string `yaml:"namespace,omitempty"`
 }
 
-// KubeVIP is used when controlPlane is kube-vip.
+// KubeVIP configures kube-vip. Only used with controlPlane: kube-vip.
 type KubeVIP struct {
-	// Image is kube-vip's, with a tag and optionally a digest. v1.2.0 or later: earlier
-	// releases announce even if the API server is unhealthy. Default:
+	// Image is the kube-vip image, with a tag and an optional digest. Must be v1.2.0 or later,
+	// because earlier versions keep announcing while the API server is unhealthy. Default:
 	// ghcr.io/kube-vip/kube-vip:v1.2.3.
 	Image string `yaml:"image,omitempty"`
 }
 
-// LoadBalancer says which addresses Services of type LoadBalancer get.
+// LoadBalancer configures address assignment for Services of type LoadBalancer.
 type LoadBalancer struct {
-	// Class says which Services muster serves, with services: builtin. any, the default:
-	// those without a class, and those with spec.loadBalancerClass muster.dev/bgp. own: only
-	// the latter, where another load balancer serves the rest.
+	// Class selects the Services that muster handles with services: builtin. With any, it handles
+	// Services that have no class or have spec.loadBalancerClass muster.dev/bgp. With own, it
+	// handles only the latter, so that another load balancer can handle the rest. Default: any.
 	Class string `yaml:"class,omitempty" allowed:"any own"`
-	// Pools are the ranges to assign addresses from; bgp.services announces them.
+	// Pools are the address pools to assign from. The speaker in bgp.services announces the
+	// addresses.
 	Pools []Pool `yaml:"pools,omitempty"`
 }
 
-// Pool is a set of addresses for Services.
+// Pool is an address pool for Services.
 type Pool struct {
-	// Name is a DNS label, unique in this list. A Service requests a pool by it.
+	// Name is the name that a Service uses to request this pool. Must be a DNS label and unique in
+	// the list.
 	Name string `yaml:"name" required:"true" example:"public"`
-	// Addresses are ranges that do not overlap those of pods, Services or Elastic IPs.
+	// Addresses are the pool's CIDRs. They must not overlap the pod ranges, the Service ranges or
+	// the Elastic IPs.
 	Addresses []netip.Prefix `yaml:"addresses" required:"true" example:"[147.75.40.8/29]"`
-	// Manual reserves the addresses for Services that request them.
+	// Manual reserves the pool for Services that explicitly request it or one of its addresses.
 	Manual bool `yaml:"manual,omitempty"`
-	// Retired keeps the addresses announced that are in use, and assigns no others, with
+	// Retired stops new assignments from the pool. Addresses in use are still announced. Requires
 	// services: builtin. Remove the pool once no Service uses it.
 	Retired bool `yaml:"retired,omitempty"`
 }

@@ -13,44 +13,50 @@ import (
 	"filippo.io/age"
 )
 
-// Snapshots says how often etcd is saved, and where to. On each server snapshots take at
-// most a tenth of the disk that holds /var/lib/muster.
+// Snapshots configures the schedule and storage of etcd snapshots. On each server, snapshots
+// use at most 10% of the disk that holds /var/lib/muster.
 type Snapshots struct {
-	// Every is how much time lies between two snapshots, 1m to 168h. Default: 6h.
+	// Every is the interval between snapshots, from 1m to 168h. Default: 6h.
 	Every time.Duration `yaml:"every,omitempty"`
-	// Keep is how many snapshots a server keeps, 1 to 1000. Default: 28.
+	// Keep is the number of snapshots that each server retains, from 1 to 1000. Default: 28.
 	Keep int `yaml:"keep,omitempty"`
-	// Copies is how many further servers get each snapshot, 1 to 10. Default: 2.
+	// Copies is the number of additional servers that store each snapshot, from 1 to 10. Default:
+	// 2.
 	Copies int `yaml:"copies,omitempty"`
-	// Recipients are public keys, as age-keygen prints them, whose owners can open the
-	// snapshots. Without one only the control planes can.
+	// Recipients are age recipients (public keys from age-keygen) whose identities can decrypt the
+	// snapshots. If empty, only the control planes can decrypt them.
 	Recipients []string `yaml:"recipients,omitempty" example:"[age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]"`
 	S3         S3       `yaml:"s3,omitempty"`
 }
 
-// S3 is a bucket that gets every snapshot. muster only uploads: allow its key s3:PutObject and
-// s3:AbortMultipartUpload, and let a lifecycle rule delete old objects.
+// S3 configures a bucket to which every snapshot is uploaded. muster only uploads objects:
+// grant its credentials s3:PutObject and s3:AbortMultipartUpload, and use a lifecycle rule to
+// delete old objects.
 type S3 struct {
-	// Endpoint is the URL of the service, without the bucket.
+	// Endpoint is the URL of the S3 service, without the bucket name.
 	Endpoint string `yaml:"endpoint,omitempty" example:"https://s3.eu-central-1.amazonaws.com"`
-	// Bucket must exist. Objects are named after the cluster: NAME/etcd-TIME-….tar.gz.age.
+	// Bucket is the name of an existing bucket. Object keys begin with the cluster name:
+	// NAME/etcd-TIME-….tar.gz.age.
 	Bucket string `yaml:"bucket,omitempty" example:"backups"`
-	// Region is that of the bucket. If the service names another one, muster uses that. Default: us-east-1.
+	// Region is the bucket's region. If the service reports a different region, muster uses that
+	// instead. Default: us-east-1.
 	Region string `yaml:"region,omitempty" example:"eu-central-1"`
-	// AccessKeyID names the key.
+	// AccessKeyID is the access key ID.
 	AccessKeyID string `yaml:"accessKeyID,omitempty" example:"muster-backups"`
-	// SecretAccessKey is its secret. To keep it out of user-data, use secretName instead.
+	// SecretAccessKey is the secret access key. To keep it out of the user-data, use secretName
+	// instead.
 	SecretAccessKey Secret `yaml:"secretAccessKey,omitempty"`
-	// SecretName is a Secret in kube-system with the keys accessKeyID and secretAccessKey, which
-	// replace those two here. It is read before each upload.
+	// SecretName is the name of a Secret in kube-system with the keys accessKeyID and
+	// secretAccessKey, used instead of the fields with those names. The Secret is read before each
+	// upload.
 	SecretName string `yaml:"secretName,omitempty" example:"muster-s3"`
-	// Prefix comes before the cluster's name in object keys: PREFIX/NAME/etcd-….
+	// Prefix is the prefix added before the cluster name in object keys: PREFIX/NAME/etcd-….
 	Prefix string `yaml:"prefix,omitempty" example:"clusters/production"`
-	// Addressing is where requests name the bucket: in the path (HOST/BUCKET), or in the host
-	// name (BUCKET.HOST, virtual-hosted style). Default: path.
+	// Addressing selects path-style (HOST/BUCKET) or virtual-hosted-style (BUCKET.HOST) requests.
+	// Default: path.
 	Addressing string `yaml:"addressing,omitempty" allowed:"path virtual"`
-	// CA has the PEM certificates of a private CA, which are trusted for the endpoint in addition
-	// to those of the operating system.
+	// CA contains the PEM-encoded certificates of a private CA. They are trusted for the endpoint in
+	// addition to the operating system's CAs.
 	CA string `yaml:"ca,omitempty" example:"\"-----BEGIN CERTIFICATE-----…\""`
 }
 

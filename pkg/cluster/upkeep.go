@@ -1,19 +1,21 @@
 package cluster
 
-// Upkeep is what muster does for a running cluster by itself, and when.
+// Upkeep configures automatic maintenance of a running cluster.
 type Upkeep struct {
-	// Window is when upgrades of Kubernetes and of the agent, reboots and the renewal of the CAs
-	// may begin; what has begun is finished. By default they begin at any time. Other
-	// certificates and snapshots do not wait for it.
+	// Window lists the maintenance windows in which Kubernetes upgrades, agent upgrades, reboots
+	// and CA renewal can start. An operation in progress runs to completion. Snapshots and the
+	// renewal of other certificates ignore the windows. By default, operations can start at any
+	// time.
 	Window []Window `yaml:"window,omitempty"`
-	// Paused closes the window: nothing new begins.
+	// Paused closes the maintenance window, so that no new operations start.
 	Paused bool `yaml:"paused,omitempty"`
-	// Reboots says what happens when the operating system needs a reboot: required has
-	// servers reboot, in turns and drained; with never, the default, you do it.
+	// Reboots is the policy for reboots that the operating system requires. With required, muster
+	// drains and reboots the servers in a rolling fashion. With never, you reboot them manually.
+	// Default: never.
 	Reboots string `yaml:"reboots,omitempty" allowed:"never required"`
-	// MaxUnavailable is how many workers are upgraded or rebooted at once: a number, or a
-	// percentage of all workers, rounded down to at least one. Control planes always go one
-	// at a time. Default: 1.
+	// MaxUnavailable is the maximum number of workers that are upgraded or rebooted concurrently:
+	// a number, or a percentage of all workers (rounded down, with a minimum of one). Control
+	// planes are always processed one at a time. Default: 1.
 	MaxUnavailable string    `yaml:"maxUnavailable,omitempty" text:"any" example:"5%"`
 	Drain          Drain     `yaml:"drain,omitempty"`
 	Snapshots      Snapshots `yaml:"snapshots,omitempty"`

@@ -7,16 +7,17 @@ import (
 	"time"
 )
 
-// Window is a time of day on some days of the week.
+// Window is a weekly recurring maintenance window.
 type Window struct {
-	// Days are those on which it begins: mon, tue, wed, thu, fri, sat, sun. Default: all.
+	// Days are the days on which the window starts: mon, tue, wed, thu, fri, sat, sun. Default:
+	// every day.
 	Days []string `yaml:"days,omitempty" example:"[sat, sun]"`
-	// From is when it begins, as HH:MM in quotes.
+	// From is the start time, as a quoted HH:MM string.
 	From string `yaml:"from" required:"true" example:"\"02:00\""`
-	// To is when it ends. Unless that is after from, it is on the next day: "00:00" to "00:00" is
-	// a whole day.
+	// To is the end time. If it is not later than the start time, the window ends on the next day:
+	// "00:00" to "00:00" is a full day.
 	To string `yaml:"to" required:"true" example:"\"05:00\""`
-	// Zone is the time zone, as in the tz database. Default: UTC.
+	// Zone is the time zone, as a tz database name. Default: UTC.
 	Zone string `yaml:"zone,omitempty" example:"Europe/Berlin"`
 }
 

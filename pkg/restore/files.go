@@ -46,9 +46,9 @@ func (f Files) read(path string, into any) error {
 	case err != nil:
 		return err
 	case json.Unmarshal(data, &frame) != nil || frame.Version == 0 || frame.CRC32 != crc32.ChecksumIEEE(frame.Content):
-		return fmt.Errorf("%s is damaged; once no restore is under way, remove it, and it comes back from the other servers", path)
+		return fmt.Errorf("%s is corrupt; remove it when no restore is in progress, and it will be recovered from the other servers", path)
 	case frame.Version != fileVersion:
-		return fmt.Errorf("%s has version %d, this agent reads %d: pin a newer one", path, frame.Version, fileVersion)
+		return fmt.Errorf("%s has version %d, but this agent supports version %d: pin a newer agent", path, frame.Version, fileVersion)
 	}
 	return json.Unmarshal(frame.Content, into)
 }

@@ -19,12 +19,12 @@ import (
 // error, too.
 func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told []string, err error) {
 	if !v.ordering.TryLock() {
-		return nil, errors.New("another order is under way on this server; try again in a minute")
+		return nil, errors.New("another restore command is running on this server; try again in a minute")
 	}
 	defer v.ordering.Unlock()
 	defer func() { // no error: the order may be decided
 		if left := v.Server.Discard(); left != nil {
-			told = append(told, fmt.Sprintf("WARNING: an opened snapshot, with every Secret, is left on this disk; remove it: %v", left))
+			told = append(told, fmt.Sprintf("WARNING: a decrypted snapshot containing all Secrets remains on this disk and must be removed: %v", left))
 		}
 	}()
 	a := attempt{Voter: v, notary: v.Server.Notary(), order: o}
@@ -35,7 +35,7 @@ func (v *Voter) Order(ctx context.Context, o agent.RestoreOrder, yes bool) (told
 		return a.cancel(ctx, yes)
 	}
 	if a.told = a.list(v.Now()); a.own.Role == member.Worker {
-		return a.told, errors.New("a worker cannot restore etcd: run the command on a control plane, or, if none is left, on a new server")
+		return a.told, errors.New("a worker cannot restore etcd: run the command on a control plane, or on a new server if no control plane remains")
 	}
 	if err = a.alive(a.order.From != ""); err == nil {
 		err = a.open(ctx)
@@ -73,12 +73,12 @@ func (a *attempt) open(ctx context.Context) error {
 		return err
 	}
 	if !a.own.Node && a.order.Key == nil {
-		return errors.New("this server is no control plane yet, so only your key opens a snapshot: add --key FILE")
+		return errors.New("this server is not a control plane yet and needs your age identity to decrypt a snapshot: add --key FILE")
 	}
 	a.life = election.Life{Inst: a.Self.Inst, Name: a.Self.Name, Address: a.Self.Address}
 	if from == nil {
-		a.say("%s restores etcd from its own data.", a.Self.Name)
-		a.say("LOST: writes that had not reached this server. If it worked until the end, that is the last moment at most.")
+		a.say("%s will restore etcd from its own data.", a.Self.Name)
+		a.say("DATA LOSS: writes that were not replicated to this server. If it was healthy until the outage, only the last few writes are affected.")
 		return nil
 	}
 	one, err := a.Server.Open(ctx, *from, a.order.Key)
@@ -86,12 +86,12 @@ func (a *attempt) open(ctx context.Context) error {
 		return err
 	}
 	a.life.Snapshot, a.life.Number = one.SHA256, election.LifeOf(one.Revision)
-	a.say("%s restores etcd from %s.", a.Self.Name, one.Name())
+	a.say("%s will restore etcd from %s.", a.Self.Name, one.Name())
 	if a.told = append(a.told, a.loss(ctx, one.Snapshot)...); a.own.Node {
 		return nil
 	}
 	a.notary = one.Notary
-	a.say("It is of the cluster with the CA %s.", one.Cluster)
+	a.say("The snapshot belongs to the cluster with CA %s.", one.Cluster)
 	if a.survey, err = a.Voter.survey(ctx, a.notary, one.Members); err != nil {
 		return err
 	}
@@ -105,16 +105,16 @@ func (a *attempt) weigh(yes bool) error {
 		return err
 	}
 	if a.life.Replaces = gone.Inst; gone.Inst != "" {
-		a.say("This server becomes a control plane in the place of %s (%s), which is removed.", gone.Name, gone.Address)
+		a.say("This server will replace control plane %s (%s), which will be removed.", gone.Name, gone.Address)
 	}
-	a.say("Votes: %d of %d founding servers answer, and %d decide.", a.voters(), a.expected, election.Majority(a.expected))
+	a.say("Votes: %d of %d founding servers are reachable (%d required).", a.voters(), a.expected, election.Majority(a.expected))
 	switch forced := a.order.Forced; {
 	case a.hasMajority() && forced:
-		return errors.New("a majority of the founding servers is left, so let them vote: bootstrap restore")
+		return errors.New("a majority of the founding servers is reachable and can vote: use bootstrap restore instead")
 	case !a.hasMajority() && !forced:
-		return errors.New("too few founding servers answer: power more on; if they are gone for good, run bootstrap recover")
+		return errors.New("not enough founding servers are reachable: power on more of them, or run bootstrap recover if they are permanently lost")
 	case forced:
-		a.say("DANGER: nobody votes. If the missing servers are only cut off, nothing keeps them from restoring too.")
+		a.say("DANGER: this restore skips the vote. If the missing servers are still running behind a network partition, they can also restore etcd.")
 		if err := a.checkKey(); err != nil {
 			return err
 		}
@@ -132,27 +132,27 @@ func (a *attempt) confirmDead(yes bool) error {
 	named, names := slices.Compact(slices.Sorted(slices.Values(a.order.Dead))), strings.Join(dead, ",")
 	switch {
 	case len(dead) == 0 && len(named) > 0:
-		return errors.New("all control planes answer: leave out --confirm-dead")
+		return errors.New("all control planes are reachable: omit --confirm-dead")
 	case len(dead) == 0:
 		if !yes {
-			a.say("To do it, run this command again with --yes")
+			a.say("To proceed, run this command again with --yes")
 		}
 		return nil
 	case yes && slices.Equal(named, dead):
-		a.say("You have confirmed that these have no power: %s.", names)
+		a.say("You have confirmed that these servers are powered off: %s.", names)
 		return nil
 	}
 	for _, m := range a.silent() {
-		a.say("TAKE THE POWER from %s (%s).", m.Name, m.Address)
+		a.say("Power off %s (%s).", m.Name, m.Address)
 	}
-	a.say("If they run on where nobody sees them, they are a second cluster with the same addresses and volumes, and all that is written there is lost.")
+	a.say("If they are still running behind a network partition, they form a second cluster with the same addresses and volumes, and any writes to it will be lost.")
 	for _, h := range a.answers {
 		if slices.Contains(named, h.Name) && !slices.Contains(dead, h.Name) {
-			return fmt.Errorf("you named %s, which still answers: check whose power you took; expected %s", h.Name, names)
+			return fmt.Errorf("--confirm-dead lists %s, which is still responding: check which servers you powered off; expected %s", h.Name, names)
 		}
 	}
 	if (yes || len(named) > 0) && !slices.Equal(named, dead) {
-		return fmt.Errorf("check that exactly these servers have no power, then name them: --confirm-dead %s", names)
+		return fmt.Errorf("verify that these servers are powered off, then list exactly these names: --confirm-dead %s", names)
 	}
 	a.say("Then run this command again with --confirm-dead %s --yes", names)
 	return nil
@@ -171,5 +171,5 @@ func (a *attempt) checkKey() error {
 			return nil
 		}
 	}
-	return errors.New("without a vote, this needs the private key of one of spec.upkeep.snapshots.recipients: --key FILE")
+	return errors.New("a restore without a vote requires an age identity that matches spec.upkeep.snapshots.recipients: add --key FILE")
 }

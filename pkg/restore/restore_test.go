@@ -151,29 +151,29 @@ func TestOrder(t *testing.T) {
 		change func(servers)
 		life   uint64
 	}{
-		{"life 1 of etcd begins on cp1", usual, nil, 1},
+		{"cp1 is restoring etcd (restore #1)", usual, nil, 1},
 		{"1h0m0s ago; 7 objects", older, nil, 1},
 		{"--confirm-dead cp2,cp3", dead("cp2"), nil, 0},
-		{"You have confirmed that these have no power: cp2,cp3.", usual, nil, 1},
+		{"You have confirmed that these servers are powered off: cp2,cp3.", usual, nil, 1},
 		{"--confirm-dead cp2,cp3", dead(), nil, 0},
-		{"you named w1, which still answers", dead("cp2", "cp3", "w1"), nil, 0},
-		{"no file here", agent.RestoreOrder{From: "yesterday"}, nil, 0},
-		{"etcd has a leader, as w2 sees", usual, func(s servers) { s["w2"].view.Leader = "the endpoint" }, 0},
-		{"cp3 does not answer, but w1 still sees it", usual, func(s servers) { s["w1"].view.Seen = []string{idOf("cp3")} }, 0},
+		{"--confirm-dead lists w1, which is still responding", dead("cp2", "cp3", "w1"), nil, 0},
+		{"not found as a local file", agent.RestoreOrder{From: "yesterday"}, nil, 0},
+		{"etcd has a leader (reported by w2,", usual, func(s servers) { s["w2"].view.Leader = "the endpoint" }, 0},
+		{"cp3 is not responding, but is still reachable from w1", usual, func(s servers) { s["w1"].view.Seen = []string{idOf("cp3")} }, 0},
 		{"cp2 may have newer data", dead("cp3"), func(s servers) { s["cp2"].off, s["cp2"].view.Etcd.Revision = false, 901 }, 0},
 		{"--confirm-dead by-hand,cp2,cp3", usual, func(s servers) { s["cp1"].view.Etcd.Voters = []member.EtcdVoter{{Name: "by-hand"}} }, 0},
-		{"2 of 5 founding servers answer", usual, noMajority, 0},
-		{"too few", usual, func(s servers) { s["w2"].notary = notaryOf(must(identity.NewAuthority("spec")), "w2") }, 0},
+		{"2 of 5 founding servers are reachable", usual, noMajority, 0},
+		{"not enough", usual, func(s servers) { s["w2"].notary = notaryOf(must(identity.NewAuthority("spec")), "w2") }, 0},
 		{"w2: no space", usual, func(s servers) {
 			s["w2"].Write = func(string, []byte, fs.FileMode) error { return errors.New("no space") }
 		}, 0},
-		{"add --from survivor", usual, func(s servers) { s["cp1"].view.Etcd.Revision = 0 }, 0},
-		{"x1 is restoring etcd already", usual, func(s servers) { s["x1"].view.Restoring = true }, 0},
-		{"remove it: busy] <nil>", usual, func(s servers) { s["cp1"].stuck = errors.New("busy") }, 1},
+		{"use --from survivor", usual, func(s servers) { s["cp1"].view.Etcd.Revision = 0 }, 0},
+		{"x1 is already restoring etcd", usual, func(s servers) { s["x1"].view.Restoring = true }, 0},
+		{"must be removed: busy] <nil>", usual, func(s servers) { s["cp1"].stuck = errors.New("busy") }, 1},
 		{"a worker cannot", usual, func(s servers) { s["cp1"].view = View{Role: member.Worker, Seen: []string{idOf("cp3")}} }, 0},
-		{"let them vote", forced, nil, 0},
-		{"needs the private key", forced, noMajority, 0},
-		{"DANGER: nobody votes", withKey, noMajority, 1},
+		{"can vote: use bootstrap restore", forced, nil, 0},
+		{"requires an age identity", forced, noMajority, 0},
+		{"DANGER: this restore skips the vote", withKey, noMajority, 1},
 	} {
 		t.Run(row.says, func(t *testing.T) {
 			r := newRack(t)
@@ -195,9 +195,9 @@ func TestOrderEnds(t *testing.T) {
 		r.lose = func(_, to string, m election.RestoreMessage) bool {
 			return to == "w2" && (m.Kind == round || m.Keeps() && m.Kind == election.MsgPrepare)
 		}
-		r.order("cp1", dead("cp2", "cp3"), "this order was not decided")
+		r.order("cp1", dead("cp2", "cp3"), "the restore was not approved")
 		r.lose, r.servers["w1"].view.Leader = nil, "the endpoint" // the others are back
-		if r.order("cp1", agent.RestoreOrder{Cancel: true}, "etcd starts again"); r.state("cp1") != (election.RestoreState{Kept: 1}) {
+		if r.order("cp1", agent.RestoreOrder{Cancel: true}, "etcd will restart"); r.state("cp1") != (election.RestoreState{Kept: 1}) {
 			t.Errorf("%s was lost: %+v", round, r.state("cp1"))
 		}
 		r.servers["w1"].view.Leader = ""
@@ -209,9 +209,9 @@ func TestForcedOrderEndsWithoutAVote(t *testing.T) {
 	r := newRack(t)
 	r.servers["w2"].off = true
 	must(0, r.servers["cp1"].write(layout.RestoreVote, vote{State: election.RestoreState{Stopped: true}}))
-	r.order("cp1", agent.RestoreOrder{Cancel: true}, "3 are needed")
+	r.order("cp1", agent.RestoreOrder{Cancel: true}, "(3 required)")
 	must(0, r.servers["cp1"].write(layout.RestoreVote, vote{State: election.RestoreState{Stopped: true, Forced: true}}))
-	r.order("cp1", agent.RestoreOrder{Cancel: true}, "etcd starts again")
+	r.order("cp1", agent.RestoreOrder{Cancel: true}, "etcd will restart")
 }
 
 // The decision of a server that nobody heard again is completed, never replaced or cancelled.
@@ -222,18 +222,18 @@ func TestUnheardDecision(t *testing.T) {
 	}
 	r.order("cp1", dead("cp3"), "life 1")
 	r.servers["cp1"].off = true
-	r.order("cp2", agent.RestoreOrder{Cancel: true}, "may have been decided")
-	if r.order("cp2", dead("cp1", "cp3"), "the earlier order of cp1 was decided"); r.state("cp2") != r.state("cp1") {
+	r.order("cp2", agent.RestoreOrder{Cancel: true}, "may already have been approved")
+	if r.order("cp2", dead("cp1", "cp3"), "an earlier restore request from cp1 was approved"); r.state("cp2") != r.state("cp1") {
 		t.Errorf("%+v and %+v", r.state("cp1"), r.state("cp2"))
 	}
-	r.order("cp2", dead("cp1", "cp3"), "life 2 of etcd begins on cp2")
+	r.order("cp2", dead("cp1", "cp3"), "cp2 is restoring etcd (restore #2)")
 }
 
 func TestBothSidesOfACut(t *testing.T) {
 	r := newRack(t)
 	left := map[string]bool{"cp2": true, "x1": true}
 	r.servers["cp2"].off, r.lose = false, func(from, to string, _ election.RestoreMessage) bool { return left[from] != left[to] }
-	r.order("cp2", dead("cp1", "cp3"), "too few founding servers")
+	r.order("cp2", dead("cp1", "cp3"), "not enough founding servers")
 	r.order("cp1", dead("cp2", "cp3"), "life 1")
 	// Without a vote nothing prevents the second, but it is found.
 	r.order("cp2", agent.RestoreOrder{Dead: []string{"cp1", "cp3", "w1", "w2"}, Forced: true}, "life 1")

@@ -16,8 +16,8 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// roundPatience is above what a control plane takes to stop.
-const roundPatience = time.Minute
+// roundTimeout is above what a control plane takes to stop.
+const roundTimeout = time.Minute
 
 // restore has the order decided, and takes it back if that fails.
 func (a *attempt) restore(ctx context.Context) error {
@@ -30,31 +30,31 @@ func (a *attempt) restore(ctx context.Context) error {
 		if m.Kind != election.MsgPrepare && m.Kind != "" {
 			_, _ = a.decide(context.WithoutCancel(ctx), true) // else control planes try it by themselves
 		}
-		return fmt.Errorf("this order was not decided: %w; if bootstrap status shows neither a restore nor a working etcd, give it again", err)
+		return fmt.Errorf("the restore was not approved: %w; if bootstrap status shows neither a restore in progress nor a healthy etcd, run the command again", err)
 	case m.Keeps():
-		return errors.New("somebody cancelled the order")
+		return errors.New("the restore request was cancelled")
 	case m.Value.Token != m.Ballot.Run:
-		return fmt.Errorf("the earlier order of %s was decided; if that server is gone, run the command again", m.Value.Name)
+		return fmt.Errorf("an earlier restore request from %s was approved instead; if that server is lost, run the command again", m.Value.Name)
 	}
-	a.say("Decided: life %d of etcd begins on %s.", m.Value.Number, m.Value.Name)
+	a.say("Restore approved: %s is restoring etcd (restore #%d).", m.Value.Name, m.Value.Number)
 	return nil
 }
 
 // cancel ends an order that was not decided.
 func (a *attempt) cancel(ctx context.Context, yes bool) ([]string, error) {
 	if a.notary.Endorse(nil) == nil {
-		return nil, errors.New("only a control plane can cancel an order")
+		return nil, errors.New("a restore request can only be cancelled on a control plane")
 	}
 	if !slices.ContainsFunc(a.answers, func(h heard) bool { return h.State.Stopped }) {
-		return nil, errors.New("no etcd is stopped for an order; a restore that was decided cannot be taken back")
+		return nil, errors.New("nothing to cancel: no etcd member is stopped for a pending restore, and an approved restore cannot be cancelled")
 	}
 	if !yes {
-		return []string{"With --yes the order ends without a restore."}, nil
+		return []string{"To cancel the pending restore, run this command again with --yes"}, nil
 	}
 	if _, err := a.decide(ctx, true); err != nil {
-		return nil, fmt.Errorf("the order cannot be ended: %w", err)
+		return nil, fmt.Errorf("cannot cancel the restore request: %w", err)
 	}
-	return []string{"The order ends without a restore, and etcd starts again with its data."}, nil
+	return []string{"Restore cancelled: etcd will restart with its existing data."}, nil
 }
 
 // begin brings all to one slot, and makes a ballot above those that they have promised.
@@ -64,7 +64,7 @@ func (a *attempt) begin(ctx context.Context, keep bool) (m election.RestoreMessa
 		return m, err
 	}
 	if own.Decision != nil {
-		ask(ctx, a.call(a.notary), a.notary, a.peers(), *own.Decision, lookPatience)
+		ask(ctx, a.call(a.notary), a.notary, a.peers(), *own.Decision, surveyTimeout)
 	}
 	s, surveyed := own.State, uint64(0)
 	m = election.RestoreMessage{Kind: election.MsgPrepare, Slot: s.Slot(), Value: s.Life, Founders: a.expected, Forced: a.order.Forced || keep && s.Forced}
@@ -78,7 +78,7 @@ func (a *attempt) begin(ctx context.Context, keep bool) (m election.RestoreMessa
 		return m, nil
 	}
 	if s.Life.Number > surveyed {
-		return m, fmt.Errorf("that of %s was, a moment ago", s.Life.Name)
+		return m, fmt.Errorf("a restore on %s has just been approved", s.Life.Name)
 	}
 	m.Value = a.life
 	m.Value.Number, m.Value.Token = max(s.Life.Number, a.life.Number, election.LifeOf(a.own.Etcd.Revision))+1, m.Ballot.Run
@@ -96,9 +96,9 @@ func (a *attempt) decide(ctx context.Context, keep bool) (election.RestoreMessag
 		return r.Message, err
 	}
 	if _, decided, err := a.step(ctx, r, false, true); !decided {
-		return r.Message, cmp.Or(err, errors.New("a later order came between"))
+		return r.Message, cmp.Or(err, errors.New("a newer restore request took precedence"))
 	}
-	ask(context.WithoutCancel(ctx), a.call(a.notary), a.notary, a.peers(), r, lookPatience) // who misses it asks later
+	ask(context.WithoutCancel(ctx), a.call(a.notary), a.notary, a.peers(), r, surveyTimeout) // who misses it asks later
 	return r.Message, nil
 }
 
@@ -108,20 +108,20 @@ func (a *attempt) round(ctx context.Context, r request) (request, error) {
 	var replies []election.RestoreReply
 	var needed, against []string
 	m := r.Message
-	for i, h := range ask(ctx, a.call(a.notary), a.notary, a.peers(), r, roundPatience) {
+	for i, h := range ask(ctx, a.call(a.notary), a.notary, a.peers(), r, roundTimeout) {
 		known := a.answers[i]
 		if m.Forced || known.Role == member.ControlPlane || h.Inst == a.Self.Inst {
 			needed = append(needed, h.Inst)
 		}
 		switch {
 		case h.err != nil || h.hw != known.hw:
-			against = append(against, fmt.Sprintf("%s: %v", known.Name, cmp.Or(h.err, errors.New("its answer is not signed"))))
+			against = append(against, fmt.Sprintf("%s: %v", known.Name, cmp.Or(h.err, errors.New("response is not signed"))))
 		case h.Leader != "":
-			return r, fmt.Errorf("etcd has a leader again, as %s sees", known.Name)
+			return r, fmt.Errorf("%s reports that etcd has a leader again", known.Name)
 		case h.State.Life.Number > m.Slot.Life:
-			return r, fmt.Errorf("that of %s was, a moment ago", cluster.Visible(h.State.Life.Name))
+			return r, fmt.Errorf("a restore on %s has just been approved", cluster.Visible(h.State.Life.Name))
 		case !h.Agrees:
-			against = append(against, known.Name+" has a later order")
+			against = append(against, known.Name+" has received a newer restore request")
 		default:
 			one := election.RestoreReply{Inst: h.Inst}
 			if a.member(h.Inst).HW != "" || h.Inst == a.Self.Inst { // a stranger's value is never proposed

@@ -53,7 +53,7 @@ func (s *survey) choose(from string) (*Source, error) {
 	case from == agent.FromSurvivor && s.own.Data:
 		return nil, nil
 	case from == agent.FromSurvivor:
-		return nil, errors.New("this server has no data of etcd: run the command on a control plane that has, or name a snapshot")
+		return nil, errors.New("this server has no etcd data: run the command on a control plane that does, or specify a snapshot")
 	case from == "":
 		return s.best()
 	}
@@ -62,35 +62,35 @@ func (s *survey) choose(from string) (*Source, error) {
 			return &one, nil
 		}
 	}
-	return nil, fmt.Errorf("%q is no file here, and no server that answers has such a snapshot", from)
+	return nil, fmt.Errorf("snapshot %q not found as a local file or on any reachable server", from)
 }
 
 // best is what loses least. Where that is elsewhere, or in doubt, the operator chooses.
 func (s *survey) best() (*Source, error) {
 	for _, h := range s.answers {
 		if h.Data && h.Inst != s.self.Inst && (!s.own.Data || h.Etcd.Revision == 0 || h.Etcd.Revision > s.own.Etcd.Revision) {
-			return nil, fmt.Errorf("%s may have newer data: run the command there, or choose with --from", h.Name)
+			return nil, fmt.Errorf("%s may have newer data: run the command on that server, or select a source with --from", h.Name)
 		}
 	}
 	switch all := s.snapshots(); {
 	case len(all) == 0 && !s.own.Data:
-		return nil, errors.New("no server that answers has data or a snapshot: copy one to this server, from S3 for instance, and name the file with --from")
+		return nil, errors.New("no etcd data or snapshot found on any reachable server: copy a snapshot to this server (for example from S3) and specify the file with --from")
 	case !s.own.Data:
 		return &all[0], nil
 	case len(all) > 0 && all[0].Revision > s.own.Etcd.Revision:
-		return nil, errors.New("the newest snapshot may be newer than this server's data: name it with --from, or, if this server worked until the end, add --from survivor")
+		return nil, errors.New("the newest snapshot may be newer than this server's data: select the snapshot with --from, or use --from survivor if this server was healthy until the outage")
 	}
 	return nil, nil
 }
 
 // list tells what there is.
 func (s *survey) list(now time.Time) []string {
-	told := []string{"What etcd can be restored from:"}
+	told := []string{"Available restore sources:"}
 	for _, h := range s.answers {
 		if e := h.Etcd; h.Data && e.Revision > 0 {
 			told = append(told, fmt.Sprintf("  %s, on %s: revision %d, index %d", agent.FromSurvivor, h.Name, e.Revision, e.Index))
 		} else if h.Data {
-			told = append(told, fmt.Sprintf("  %s, on %s: its etcd does not answer, so its revision is not known", agent.FromSurvivor, h.Name))
+			told = append(told, fmt.Sprintf("  %s, on %s: revision unknown (etcd is not responding)", agent.FromSurvivor, h.Name))
 		}
 	}
 	const most = 5 // of some thirty; a console has 24 lines
@@ -99,10 +99,10 @@ func (s *survey) list(now time.Time) []string {
 		told = append(told, fmt.Sprintf("  %s, on %s: revision %d, %s", one.Name(), strings.Join(one.names, ", "), one.Revision, elapsed(now, one.Time, "old")))
 	}
 	if len(all) > most {
-		told = append(told, fmt.Sprintf("  %d older ones: bootstrap snapshot --list", len(all)-most))
+		told = append(told, fmt.Sprintf("  %d older (see bootstrap snapshot --list)", len(all)-most))
 	}
 	if len(told) == 1 {
-		told = append(told, "  nothing on the servers that answer")
+		told = append(told, "  none found on the reachable servers")
 	}
 	return told
 }
@@ -121,15 +121,15 @@ const countTimeout = 20 * time.Second
 
 // loss tells what a restore from a snapshot loses.
 func (v *Voter) loss(ctx context.Context, from member.Snapshot) []string {
-	text := fmt.Sprintf("LOST: all changes since %s, %s", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), elapsed(v.Now(), from.Time, "ago"))
+	text := fmt.Sprintf("DATA LOSS: all changes since %s, %s", from.Time.UTC().Format("2006-01-02 15:04:05 UTC"), elapsed(v.Now(), from.Time, "ago"))
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
 	if n, err := v.Server.Changed(ctx, from.Revision); err == nil {
-		text += fmt.Sprintf("; %d objects were made or changed since, events and leases not counted", n)
+		text += fmt.Sprintf("; %d objects have been created or modified since then, excluding events and leases", n)
 	}
-	told := []string{text + ". Younger pods end, deleted ones start again; volumes stay as they are."}
+	told := []string{text + ". Newer pods will be terminated and deleted pods will start again; volumes are not changed."}
 	if is := v.Spec.Kubernetes.Version; from.Kubernetes != is {
-		told = append(told, fmt.Sprintf("WARNING: the snapshot is of Kubernetes %s, and this server's cluster file has %s. A restore downgrades no node.", from.Kubernetes, is))
+		told = append(told, fmt.Sprintf("WARNING: the snapshot was taken on Kubernetes %s, but this server's cluster file specifies %s. A restore does not downgrade nodes.", from.Kubernetes, is))
 	}
 	return told
 }

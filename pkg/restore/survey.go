@@ -25,8 +25,8 @@ type survey struct {
 	expected int // founding servers, as those that answer count them
 }
 
-// lookPatience is above what a server takes to find that etcd does not answer.
-const lookPatience = 8 * time.Second
+// surveyTimeout is above what a server takes to find that etcd does not answer.
+const surveyTimeout = 8 * time.Second
 
 // survey asks the members, and whoever else is in sight. Without members to go by, answers
 // count unsigned: they only say where snapshots are.
@@ -40,7 +40,7 @@ func (v *Voter) survey(ctx context.Context, n Notary, members []member.Record) (
 	peers = slices.CompactFunc(peers, func(a, b agent.Peer) bool { return a.Inst == b.Inst })
 	peers = slices.DeleteFunc(peers, func(p agent.Peer) bool { return s.member(p.Inst).Removed })
 	look := request{Message: election.RestoreMessage{Kind: msgLook, Ballot: election.Ballot{Run: rand.Text()}}}
-	for _, h := range ask(ctx, v.call(n), n, peers, look, lookPatience) {
+	for _, h := range ask(ctx, v.call(n), n, peers, look, surveyTimeout) {
 		if h.Inst == v.Self.Inst {
 			s.own = h
 		} else if h.err != nil || h.hw == "" && (n.Endorse(nil) != nil || len(members) > 0) {
@@ -124,18 +124,18 @@ func (s *survey) silent() []member.Record {
 func (s *survey) alive(named bool) error {
 	for _, h := range s.answers {
 		if h.Restoring && !named && h.Inst != s.self.Inst {
-			return fmt.Errorf("%s is restoring etcd already; bootstrap status shows how far it is; if it cannot finish, name another source with --from", h.Name)
+			return fmt.Errorf("%s is already restoring etcd (see bootstrap status for progress); if it cannot finish, specify another source with --from", h.Name)
 		}
 	}
 	for _, h := range s.answers {
 		if h.Leader != "" {
-			return fmt.Errorf("etcd has a leader, as %s sees at %s, and a restore would make a second cluster; bootstrap status shows what else is wrong", h.Name, cluster.Visible(h.Leader))
+			return fmt.Errorf("etcd has a leader (reported by %s, endpoint %s), so a restore would create a second cluster; run bootstrap status to diagnose the problem", h.Name, cluster.Visible(h.Leader))
 		}
 	}
 	for _, m := range s.silent() {
 		for _, h := range s.answers {
 			if slices.Contains(h.Seen, m.Inst) || h.Inst == s.self.Inst && slices.ContainsFunc(s.inSight, func(p agent.Peer) bool { return p.Inst == m.Inst }) {
-				return fmt.Errorf("%s does not answer, but %s still sees it: take its power, or repair its agent, and try again in half a minute", m.Name, h.Name)
+				return fmt.Errorf("%s is not responding, but is still reachable from %s: power it off or repair its agent, then try again in 30 seconds", m.Name, h.Name)
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func (s *survey) replaced() (member.Record, error) {
 			continue
 		}
 		if !slices.Contains(dead, m) {
-			return m, fmt.Errorf("the cluster has a %s %s already: give this server another hostname", m.Role, m.Name)
+			return m, fmt.Errorf("the cluster already has a %s node named %s: change this server's hostname", m.Role, m.Name)
 		}
 		return m, nil
 	}

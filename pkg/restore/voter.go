@@ -117,7 +117,7 @@ func (v *Voter) step(ctx context.Context, r request, leader, deciding bool) (s e
 	if err = v.write(layout.RestoreVote, own); err == nil && m.Kind == election.MsgStop {
 		err = v.Server.Stop(ctx)
 	}
-	v.Log.Warn("vote on a restore", "round", m.Kind, "keep", m.Keeps(), "life", m.Value.Number, "by", m.Value.Name, "forced", m.Forced, "error", err)
+	v.Log.Warn("voted on a restore request", "round", m.Kind, "keep", m.Keeps(), "restore", m.Value.Number, "by", m.Value.Name, "forced", m.Forced, "error", err)
 	return own.State, err == nil, err
 }
 

@@ -93,7 +93,7 @@ func (r request) verify(n Notary, founders int) error {
 		return nil
 	}
 	if !n.Endorsed(encode(m), r.Endorsement) {
-		return fmt.Errorf("%w: the order is not signed by the agent CA", agent.ErrRefused)
+		return fmt.Errorf("%w: the restore request is not signed by the agent CA", agent.ErrRefused)
 	}
 	round, needed := map[election.MessageKind]election.MessageKind{election.MsgStop: election.MsgPrepare, election.MsgDecided: election.MsgAccept}[m.Kind]
 	voters := map[string]bool{}
@@ -103,7 +103,7 @@ func (r request) verify(n Notary, founders int) error {
 		}
 	}
 	if m.Founders = max(m.Founders, founders); needed && len(voters) < m.Quorum() {
-		return fmt.Errorf("%w: the order has %d signed votes, and %d are needed", agent.ErrRefused, len(voters), m.Quorum())
+		return fmt.Errorf("%w: the restore request has %d signed votes (%d required)", agent.ErrRefused, len(voters), m.Quorum())
 	}
 	return nil
 }
@@ -118,8 +118,8 @@ type heard struct {
 }
 
 // ask sends a request to all at once.
-func ask(ctx context.Context, call Call, n Notary, peers []agent.Peer, r request, patience time.Duration) []heard {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func ask(ctx context.Context, call Call, n Notary, peers []agent.Peer, r request, timeout time.Duration) []heard {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	all, body := make([]heard, len(peers)), encode(r)
 	var calls sync.WaitGroup
@@ -141,13 +141,13 @@ func ask(ctx context.Context, call Call, n Notary, peers []agent.Peer, r request
 	return all
 }
 
-// newsPatience is how long a control plane that boots waits for word of a restore.
-const newsPatience = 5 * time.Second
+// newsTimeout is how long a control plane that boots waits for word of a restore.
+const newsTimeout = 5 * time.Second
 
 // news are the decisions that some servers know and a state does not.
 func news(ctx context.Context, call Call, n Notary, peers []agent.Peer, s election.RestoreState) (all []request) {
 	question := request{Message: election.RestoreMessage{Kind: election.MsgAsk, Slot: s.Slot(), Value: s.Life}}
-	for _, h := range ask(ctx, call, n, peers, question, newsPatience) {
+	for _, h := range ask(ctx, call, n, peers, question, newsTimeout) {
 		if d := h.reply.Decision; d != nil && d.Message.Kind == election.MsgDecided && d.verify(n, 0) == nil {
 			all = append(all, *d)
 		}

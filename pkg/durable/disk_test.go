@@ -75,8 +75,8 @@ func TestForgetfulFilesystem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			elect := filepath.Join(at(t), "elect")
 			_, err := Open(elect, false)
-			want := elect + " lies on " + name + ", which may forget a vote at a reboot; a server that forgets its vote can make a second cluster: " +
-				"put " + elect + " on a disk (on test servers only: spec.unsafe.stateFilesystem: true)"
+			want := elect + " is on " + name + ", which may lose a vote on reboot, and a lost vote can result in a second cluster: " +
+				"move " + elect + " to a persistent disk (on test servers only: spec.unsafe.stateFilesystem: true)"
 			if err == nil || err.Error() != want {
 				t.Errorf("Open:\n got %v\nwant %s", err, want)
 			}
@@ -108,9 +108,9 @@ func TestFullDisk(t *testing.T) {
 	if err := s.Save(state(2)); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("Save on a full disk: %v", err)
 	}
-	want := elect + " cannot hold votes, so this server does not vote: write " + elect + "/probe: "
+	want := "cannot store votes in " + elect + ", so this server cannot vote: write " + elect + "/probe: "
 	if err := s.Prove(); err == nil || !strings.HasPrefix(err.Error(), want) ||
-		!strings.HasSuffix(err.Error(), "no space left on device; free 1024 KiB (df -h, df -i): it then continues automatically") {
+		!strings.HasSuffix(err.Error(), "no space left on device; free up 1024 KiB (see df -h, df -i) and the agent will continue automatically") {
 		t.Errorf("Prove on a full disk: %v", err)
 	}
 	failed := 0
@@ -193,9 +193,9 @@ func TestReadOnly(t *testing.T) {
 	if found.Origin != Loaded || found.State.Seq != 1 {
 		t.Errorf("on a read-only file system: %+v", found)
 	}
-	if err := s.Prove(); !errors.Is(err, unix.EROFS) || !strings.Contains(err.Error(), elect+" cannot hold votes, so this server does not vote: ") ||
-		!strings.HasSuffix(err.Error(), "read-only file system; a file system goes read-only when its disk fails (dmesg), or was mounted so (/etc/fstab): "+
-			"remount it writable, and it continues automatically") {
+	if err := s.Prove(); !errors.Is(err, unix.EROFS) || !strings.Contains(err.Error(), "cannot store votes in "+elect+", so this server cannot vote: ") ||
+		!strings.HasSuffix(err.Error(), "read-only file system; the file system is read-only because its disk failed (see dmesg) or it was mounted read-only (see /etc/fstab): "+
+			"remount it read-write and the agent will continue automatically") {
 		t.Errorf("Prove: %v", err)
 	}
 	if err := s.Save(state(2)); !errors.Is(err, unix.EROFS) {
@@ -225,8 +225,8 @@ func TestUnreadableSlot(t *testing.T) {
 			t.Fatal(err)
 		}
 		found, err := s.Load()
-		want := "the fence's state cannot be read, but may not be lost, so this server does not vote: read " + slot +
-			": input/output error; dmesg shows what is wrong with the disk; if it is dead, replace it and reinstall this server"
+		want := "the fence state is unreadable but may still exist, so this server cannot vote: read " + slot +
+			": input/output error; check dmesg for disk errors; if the disk has failed, replace it and reinstall this server"
 		if err == nil || err.Error() != want || found != (Found{}) {
 			t.Errorf("%s: %+v\n got %v\nwant %s", name, found, err, want)
 		}

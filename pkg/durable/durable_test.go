@@ -113,19 +113,19 @@ func TestDamage(t *testing.T) {
 		damage func(t *testing.T, dir string)
 		want   string
 	}{
-		{"newest empty", edit("state.b", func([]byte) []byte { return nil }), "state.b: the state is cut off in its first line (0 bytes)"},
-		{"newest torn", edit("state.b", func(b []byte) []byte { return b[:len(b)-20] }), "torn or damaged"},
-		{"newest zeroed", edit("state.b", func(b []byte) []byte { return make([]byte, len(b)) }), "cut off in its first line"},
+		{"newest empty", edit("state.b", func([]byte) []byte { return nil }), "state.b: the state is truncated in its first line (0 bytes)"},
+		{"newest torn", edit("state.b", func(b []byte) []byte { return b[:len(b)-20] }), "partially written or corrupt"},
+		{"newest zeroed", edit("state.b", func(b []byte) []byte { return make([]byte, len(b)) }), "truncated in its first line"},
 		{"newest with a flipped bit", edit("state.b", func(b []byte) []byte { b[len(b)-9] ^= 1; return b }), "CRC32C"},
 		{"older with a flipped bit", edit("state.a", func(b []byte) []byte { b[len(b)-9] ^= 1; return b }), "state.a: the state's CRC32C"},
 		{"newest of a later version", edit("state.b", func(b []byte) []byte { return []byte(strings.Replace(string(b), "v2", "v3", 1)) }), "written by another version"},
-		{"newest gone", remove("state.b"), "state.a holds write 4, but"},
-		{"older gone", remove("state.a"), "which may have held the newest"},
+		{"newest gone", remove("state.b"), "state.a contains write 4, but"},
+		{"older gone", remove("state.a"), "and may have contained a newer one"},
 		{"older put in place of the newest", func(t *testing.T, dir string) {
 			if err := os.Rename(dir+"/state.a", dir+"/state.b"); err != nil {
 				t.Fatal(err)
 			}
-		}, "state.b holds write 4, but"},
+		}, "state.b contains write 4, but"},
 		{"newest put back from a copy", func(t *testing.T, dir string) {
 			old, err := os.ReadFile(filepath.Join(written(t, 1), "state.b"))
 			if err != nil {
@@ -134,7 +134,7 @@ func TestDamage(t *testing.T) {
 			if err := os.WriteFile(dir+"/state.b", old, 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, "expected neighbours: one of them was restored from a copy"},
+		}, "expected consecutive numbers: one file was restored from a copy"},
 		{"longer than any state", edit("state.b", func([]byte) []byte { return make([]byte, election.MaxStateSize+100) }), "expected at most 1048576"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -142,7 +142,7 @@ func TestDamage(t *testing.T) {
 			c.damage(t, dir)
 			s, found := load(t, dir)
 			if found.Origin != Damaged || found.State != nil || !strings.Contains(found.Text, c.want) ||
-				!strings.HasSuffix(found.Text, "this server counts as wiped and takes part as a new instance") {
+				!strings.HasSuffix(found.Text, "this server is treated as wiped and continues as a new instance") {
 				t.Fatalf("found %s: %q, expected damaged with %q", found.Origin, found.Text, c.want)
 			}
 			if err := s.Discard(); err != nil {

@@ -119,7 +119,7 @@ const synchronous = 0x8
 // one that is made later below these follows them. A file system that knows no such
 // attribute goes on as before.
 func WriteThrough(dirs ...string) error {
-	return inEach(dirs, "write through to the disk in", func(fd int) error {
+	return inEach(dirs, "enable synchronous writes in", func(fd int) error {
 		flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS)
 		if err == nil && flags&synchronous == 0 {
 			err = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|synchronous))

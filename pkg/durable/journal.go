@@ -107,7 +107,7 @@ func scanJournal(path string) (entries []Entry, whole int64, skipped int, err er
 		return nil, 0, 0, fmt.Errorf("read the journal: %w", err)
 	}
 	if len(data) > maxJournal {
-		return nil, 0, 0, fmt.Errorf("the journal %s is longer than %d bytes: move it away", path, maxJournal)
+		return nil, 0, 0, fmt.Errorf("the journal %s exceeds %d bytes: move the file away", path, maxJournal)
 	}
 	// A torn line may end in zeros or in part of a later line: whatever does not
 	// parse at the very end is cut, what does not parse before that is skipped.
@@ -163,10 +163,10 @@ func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := j.open(); err != nil {
-		return fmt.Errorf("empty the journal: %w", err)
+		return fmt.Errorf("truncate the journal: %w", err)
 	}
 	if err := errors.Join(j.file.Truncate(0), syncFile(j.file)); err != nil {
-		return fmt.Errorf("empty the journal: %w", err)
+		return fmt.Errorf("truncate the journal: %w", err)
 	}
 	j.entries, j.size = nil, 0
 	return nil

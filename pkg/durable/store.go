@@ -52,7 +52,7 @@ type Found struct {
 // allowAnyFS (spec.unsafe.stateFilesystem). What is in it stays as it is.
 func Open(dir string, allowAnyFS bool) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("make the directory for the fence's state: %w", err)
+		return nil, fmt.Errorf("create the fence state directory: %w", err)
 	}
 	if !allowAnyFS {
 		if err := checkFilesystem(dir); err != nil {
@@ -67,7 +67,7 @@ func Open(dir string, allowAnyFS bool) (*Store, error) {
 // and clears what writes left that never ended.
 func (s *Store) Prove() error {
 	if err := s.prove(); err != nil {
-		return fmt.Errorf("%s cannot hold votes, so this server does not vote: %w%s", s.dir, err, remedy(err))
+		return fmt.Errorf("cannot store votes in %s, so this server cannot vote: %w%s", s.dir, err, remedy(err))
 	}
 	return nil
 }
@@ -90,9 +90,9 @@ func (s *Store) prove() error {
 func remedy(err error) string {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return fmt.Sprintf("; free %d KiB (df -h, df -i): it then continues automatically", election.MaxStateSize>>10)
+		return fmt.Sprintf("; free up %d KiB (see df -h, df -i) and the agent will continue automatically", election.MaxStateSize>>10)
 	case errors.Is(err, unix.EROFS):
-		return "; a file system goes read-only when its disk fails (dmesg), or was mounted so (/etc/fstab): remount it writable, and it continues automatically"
+		return "; the file system is read-only because its disk failed (see dmesg) or it was mounted read-only (see /etc/fstab): remount it read-write and the agent will continue automatically"
 	}
 	return ""
 }
@@ -107,14 +107,14 @@ var forgetful = map[int64]string{
 func checkFilesystem(dir string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return fmt.Errorf("ask for the file system of %s: %w", dir, err)
+		return fmt.Errorf("determine the file system type of %s: %w", dir, err)
 	}
 	name, bad := forgetful[int64(st.Type)]
 	if !bad {
 		return nil
 	}
-	return fmt.Errorf("%s lies on %s, which may forget a vote at a reboot; a server that forgets its vote can make a second cluster: "+
-		"put %s on a disk (on test servers only: spec.unsafe.stateFilesystem: true)", dir, name, dir)
+	return fmt.Errorf("%s is on %s, which may lose a vote on reboot, and a lost vote can result in a second cluster: "+
+		"move %s to a persistent disk (on test servers only: spec.unsafe.stateFilesystem: true)", dir, name, dir)
 }
 
 // removeTemporary clears what writes left that never ended. They were never
@@ -122,7 +122,7 @@ func checkFilesystem(dir string) error {
 func removeTemporary(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("list the directory of the fence's state: %w", err)
+		return fmt.Errorf("list the fence state directory: %w", err)
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), temporaryPrefix) {
@@ -144,7 +144,7 @@ func (s *Store) Load() (Found, error) {
 	newest, problem := election.Newest(slots)
 	switch {
 	case problem != "":
-		return Found{Origin: Damaged, Text: problem + ": this server counts as wiped and takes part as a new instance"}, nil
+		return Found{Origin: Damaged, Text: problem + ": this server is treated as wiped and continues as a new instance"}, nil
 	case newest == nil:
 		return Found{Origin: Fresh}, nil
 	}
@@ -164,8 +164,8 @@ func (s *Store) read() ([2]election.StateFile, error) {
 		case err != nil:
 			// An unreadable disk is no damage yet: a later try may succeed, and the
 			// answer "wiped" could not be taken back.
-			return slots, fmt.Errorf("the fence's state cannot be read, but may not be lost, so this server does not vote: %w; dmesg shows what "+
-				"is wrong with the disk; if it is dead, replace it and reinstall this server", err)
+			return slots, fmt.Errorf("the fence state is unreadable but may still exist, so this server cannot vote: %w; check dmesg for "+
+				"disk errors; if the disk has failed, replace it and reinstall this server", err)
 		}
 		slots[i] = election.ReadStateFile(path, data)
 	}
@@ -185,7 +185,7 @@ func (s *Store) Discard() error {
 			continue
 		}
 		if err := os.Remove(x.Path); err != nil {
-			return fmt.Errorf("remove a former life's state: %w", err)
+			return fmt.Errorf("remove the previous instance's state: %w", err)
 		}
 		if err := syncDir(s.dir); err != nil {
 			return err
@@ -200,14 +200,14 @@ func (s *Store) Discard() error {
 // nothing may be answered from that state: start again from Load.
 func (s *Store) Save(state election.State) error {
 	if state.Seq != s.seq+1 {
-		return fmt.Errorf("write %d of the fence's state does not follow write %d: another agent writes it, too; stop that one (pgrep -a bootstrap)", state.Seq, s.seq)
+		return fmt.Errorf("fence state write %d does not follow write %d: another agent is also writing the state; stop it (see pgrep -a bootstrap)", state.Seq, s.seq)
 	}
 	data, err := election.EncodeState(state)
 	if err != nil {
 		return err
 	}
 	if err := WriteFile(filepath.Join(s.dir, slotNames[election.StateFileOf(state.Seq)]), data, 0o600); err != nil {
-		return fmt.Errorf("write the fence's state: %w", err)
+		return fmt.Errorf("write the fence state: %w", err)
 	}
 	s.seq = state.Seq
 	return nil

@@ -31,11 +31,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func EncodeState(s State) ([]byte, error) {
 	body, err := json.Marshal(s)
 	if err != nil {
-		return nil, fmt.Errorf("encode the fence's state: %w", err)
+		return nil, fmt.Errorf("encode fence state: %w", err)
 	}
 	data := frame(append(body, '\n'))
 	if len(data) > MaxStateSize {
-		return nil, fmt.Errorf("encode the fence's state: %d bytes, expected at most %d", len(data), MaxStateSize)
+		return nil, fmt.Errorf("encode fence state: %d bytes, expected at most %d", len(data), MaxStateSize)
 	}
 	return data, nil
 }
@@ -53,25 +53,25 @@ func DecodeState(data []byte) (State, error) {
 	}
 	head, body, found := bytes.Cut(data, []byte("\n"))
 	if !found {
-		return State{}, fmt.Errorf("the state is cut off in its first line (%d bytes)", len(data))
+		return State{}, fmt.Errorf("the state is truncated in its first line (%d bytes)", len(data))
 	}
 	var sum uint32
 	var size int
 	if _, err := fmt.Sscanf(string(head)+"\n", stateHead, &sum, &size); err != nil || fmt.Sprintf(stateHead, sum, size) != string(head)+"\n" {
-		return State{}, fmt.Errorf("the state begins with %.60q, expected %q: damaged, or written by another version", head, "muster fence state v2 crc32c=…")
+		return State{}, fmt.Errorf("the state begins with %.60q, expected %q: corrupt, or written by another version", head, "muster fence state v2 crc32c=…")
 	}
 	if len(body) != size {
-		return State{}, fmt.Errorf("the state has %d bytes after its first line, expected %d: torn or damaged", len(body), size)
+		return State{}, fmt.Errorf("the state has %d bytes after its first line, expected %d: partially written or corrupt", len(body), size)
 	}
 	if got := crc32.Checksum(body, castagnoli); got != sum {
-		return State{}, fmt.Errorf("the state's CRC32C is %08x, expected %08x: damaged", got, sum)
+		return State{}, fmt.Errorf("the state's CRC32C is %08x, expected %08x: corrupt", got, sum)
 	}
 	var s State
 	if err := decodeStrict(body, &s); err != nil {
 		return State{}, fmt.Errorf("the state is not valid JSON for this version: %w", err)
 	}
 	if err := s.check(); err != nil {
-		return State{}, fmt.Errorf("the state contradicts itself: %w", err)
+		return State{}, fmt.Errorf("the state is inconsistent: %w", err)
 	}
 	return s, nil
 }
@@ -88,7 +88,7 @@ func (s State) check() error {
 		return err
 	}
 	if len(s.Slots) > len(decided)+1 {
-		return fmt.Errorf("%d slots are used though only %d are decided", len(s.Slots), len(decided))
+		return fmt.Errorf("%d slots are in use, but only %d are decided", len(s.Slots), len(decided))
 	}
 	for i, slot := range s.Slots {
 		if slot.Value != (Value{}) {
@@ -97,7 +97,7 @@ func (s State) check() error {
 			}
 		}
 		if slot.Decided != (Value{}) && (slot.Promised != (Ballot{}) || slot.Value != (Value{})) || slot.Voted && slot.Decided == (Value{}) {
-			return fmt.Errorf("slot %d mixes a decision with a vote under way", i)
+			return fmt.Errorf("slot %d has both a decision and a vote in progress", i)
 		}
 		if (slot.Value == Value{}) != (slot.Accepted == Ballot{}) || slot.Promised.Less(slot.Accepted) {
 			return fmt.Errorf("slot %d accepted ballot %d with promise %d and value %q", i, slot.Accepted.Round, slot.Promised.Round, slot.Value.Kind)
@@ -107,10 +107,10 @@ func (s State) check() error {
 		}
 	}
 	if s.Sealed.Closed && s.Sealed.CAHash == "" {
-		return errors.New("closed, but sealed with no CA")
+		return errors.New("marked as closed, but has no sealed CA")
 	}
 	if l, _, ok := s.Leader(); s.GoMarker && (!ok || !s.GoDecided() || l.Inst != s.Inst) {
-		return errors.New("the GO marker is set though GO was not decided for this instance")
+		return errors.New("the GO marker is set, but GO was not granted to this instance")
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func checkPrefix(values []Value) error {
 			continue
 		}
 		if dead := holderBefore(values, i); v.Supersedes != dead {
-			return fmt.Errorf("slot %d supersedes hardware %.40q, expected %.40q, which held GO in the slot before", i, v.Supersedes, dead)
+			return fmt.Errorf("slot %d supersedes hardware %.40q, expected %.40q, which held GO in the previous slot", i, v.Supersedes, dead)
 		}
 		for j := 1; j < i; j += 2 {
 			if values[j].Kind == Go && values[j-1].Leader.HW == v.Leader.HW {
@@ -149,7 +149,7 @@ func holderBefore(values []Value, slot int) string {
 
 func (b Ballot) check() error {
 	if b.Round > maxRound || len(b.Inst) > maxField || len(b.Run) > maxField || (b.Round == 0) != (b.Inst == "") || b.Round == 0 && b.Run != "" {
-		return fmt.Errorf("ballot (%d, %.40q, %.40q) is not valid", b.Round, b.Inst, b.Run)
+		return fmt.Errorf("invalid ballot (%d, %.40q, %.40q)", b.Round, b.Inst, b.Run)
 	}
 	return nil
 }
@@ -158,10 +158,10 @@ func (b Ballot) check() error {
 func EncodeMessage(m Message) ([]byte, error) {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("encode a %s message of the fence: %w", m.Kind, err)
+		return nil, fmt.Errorf("encode %s fence message: %w", m.Kind, err)
 	}
 	if len(data) > MaxMessageSize {
-		return nil, fmt.Errorf("encode a %s message of the fence: %d bytes, expected at most %d", m.Kind, len(data), MaxMessageSize)
+		return nil, fmt.Errorf("encode %s fence message: %d bytes, expected at most %d", m.Kind, len(data), MaxMessageSize)
 	}
 	return data, nil
 }
@@ -170,7 +170,7 @@ func EncodeMessage(m Message) ([]byte, error) {
 // values that no slot may hold are errors.
 func DecodeMessage(data []byte) (Message, error) {
 	if len(data) > MaxMessageSize {
-		return Message{}, fmt.Errorf("a message of the fence is %d bytes long, expected at most %d", len(data), MaxMessageSize)
+		return Message{}, fmt.Errorf("fence message is %d bytes long, expected at most %d", len(data), MaxMessageSize)
 	}
 	// The version is read first, so that a newer agent is named as such and not
 	// as one that sends unknown fields.
@@ -178,17 +178,17 @@ func DecodeMessage(data []byte) (Message, error) {
 		V int `json:"v"`
 	}
 	if err := json.Unmarshal(data, &version); err != nil {
-		return Message{}, fmt.Errorf("a message of the fence is not valid JSON: %w", err)
+		return Message{}, fmt.Errorf("fence message is not valid JSON: %w", err)
 	}
 	if version.V != MessageVersion {
-		return Message{}, fmt.Errorf("a message of the fence has version %d, expected %d: the servers run different agents", version.V, MessageVersion)
+		return Message{}, fmt.Errorf("fence message has version %d, expected %d: the servers are running different agent versions", version.V, MessageVersion)
 	}
 	var m Message
 	if err := decodeStrict(data, &m); err != nil {
-		return Message{}, fmt.Errorf("a message of the fence is not valid JSON for version %d: %w", MessageVersion, err)
+		return Message{}, fmt.Errorf("fence message is not valid JSON for version %d: %w", MessageVersion, err)
 	}
 	if err := m.check(); err != nil {
-		return Message{}, fmt.Errorf("a %.20q message of the fence: %w", m.Kind, err)
+		return Message{}, fmt.Errorf("invalid %.20q fence message: %w", m.Kind, err)
 	}
 	return m, nil
 }
@@ -197,16 +197,16 @@ func (m Message) check() error {
 	switch m.Kind {
 	case MsgPrepare, MsgPromise, MsgNack, MsgAccept, MsgAccepted, MsgDecided, MsgAsk, MsgTell, MsgConfirm, MsgConfirmResp:
 	default:
-		return errors.New("of unknown kind")
+		return errors.New("unknown kind")
 	}
 	if err := bounded(m.SpecID, m.Config, m.Name, m.Nonce, m.Sealed.CAHash, m.Sealed.Endpoint); err != nil {
 		return err
 	}
 	if len(m.Refusal) > maxRefusal {
-		return fmt.Errorf("a refusal of %d bytes, expected at most %d", len(m.Refusal), maxRefusal)
+		return fmt.Errorf("refusal is %d bytes long, expected at most %d", len(m.Refusal), maxRefusal)
 	}
 	if m.Slot < 0 || m.Slot > 2*maxEpochs {
-		return fmt.Errorf("slot %d, expected 0 to %d", m.Slot, 2*maxEpochs)
+		return fmt.Errorf("invalid slot %d: must be between 0 and %d", m.Slot, 2*maxEpochs)
 	}
 	for _, b := range []Ballot{m.Ballot, m.Promised, m.Accepted} {
 		if err := b.check(); err != nil {
@@ -222,10 +222,10 @@ func (m Message) check() error {
 		}
 	}
 	if m.Kind == MsgAccept && m.Value == (Value{}) || m.Kind == MsgPromise && (m.Value == Value{}) != (m.Accepted == Ballot{}) {
-		return errors.New("ballot and value do not belong together")
+		return errors.New("ballot and value do not match")
 	}
 	if (m.Kind == MsgPrepare || m.Kind == MsgPromise || m.Kind == MsgNack || m.Kind == MsgAccept || m.Kind == MsgAccepted) && m.Ballot.Round == 0 {
-		return errors.New("without a ballot")
+		return errors.New("ballot is missing")
 	}
 	return checkPrefix(m.Decided)
 }
@@ -246,7 +246,7 @@ func decodeStrict(data []byte, into any) error {
 		return err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return errors.New("something follows the end")
+		return errors.New("unexpected trailing data")
 	}
 	return nil
 }

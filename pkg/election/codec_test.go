@@ -127,15 +127,15 @@ func TestDecodeStateSaysWhatIsWrong(t *testing.T) {
 	seal := func(body string) string { return string(frame([]byte(body))) }
 	_, body, _ := strings.Cut(string(valid), "\n")
 	for _, c := range []struct{ name, data, want string }{
-		{"empty", "", "the state is cut off in its first line (0 bytes)"},
+		{"empty", "", "the state is truncated in its first line (0 bytes)"},
 		{"another file", "kind: Cluster\n", `the state begins with "kind: Cluster", expected "muster fence state v2 crc32c=…"`},
 		{"later version", strings.Replace(string(valid), "state v2", "state v3", 1), "written by another version"},
-		{"torn", string(valid[:len(valid)-5]), "expected 781: torn or damaged"},
+		{"torn", string(valid[:len(valid)-5]), "expected 781: partially written or corrupt"},
 		{"no JSON", seal("{"), "the state is not valid JSON for this version"},
 		{"unknown field", seal(strings.Replace(body, `"round"`, `"ruond"`, 1)), `unknown field "ruond"`},
-		{"two documents", seal(body + body), "something follows the end"},
-		{"GO where LEADER belongs", seal(strings.Replace(body, `"LEADER"`, `"GO"`, 1)), `slot 0 of the fence holds "GO", expected LEADER`},
-		{"marker without GO", seal(strings.Replace(body, `"round":3`, `"goMarker":true,"round":3`, 1)), "the GO marker is set though GO was not decided"},
+		{"two documents", seal(body + body), "unexpected trailing data"},
+		{"GO where LEADER belongs", seal(strings.Replace(body, `"LEADER"`, `"GO"`, 1)), `fence slot 0 contains "GO", expected LEADER`},
+		{"marker without GO", seal(strings.Replace(body, `"round":3`, `"goMarker":true,"round":3`, 1)), "the GO marker is set, but GO was not granted"},
 		{"no instance", seal(strings.Replace(body, `"inst":"fedcba9876543210fedcba9876543210","round"`, `"round"`, 1)), "seq, specID, inst or hw is missing"},
 		{"accepted above the promise", seal(strings.Replace(body, `"accepted":{"round":3`, `"accepted":{"round":4`, 1)), "slot 1 accepted ballot 4 with promise 3"},
 		{"too long", strings.Repeat("x", MaxStateSize+1), "expected at most 1048576"},
@@ -177,15 +177,15 @@ func TestMessageRoundTrip(t *testing.T) {
 
 func TestDecodeMessageSaysWhatIsWrong(t *testing.T) {
 	for _, c := range []struct{ data, want string }{
-		{`{`, "a message of the fence is not valid JSON"},
-		{`{"v":1,"kind":"prepare","new":1}`, "has version 1, expected 2: the servers run different agents"},
+		{`{`, "fence message is not valid JSON"},
+		{`{"v":1,"kind":"prepare","new":1}`, "has version 1, expected 2: the servers are running different agent versions"},
 		{`{"v":2,"kind":"prepare","new":1}`, `unknown field "new"`},
-		{`{"v":2,"kind":"hello"}`, `a "hello" message of the fence: of unknown kind`},
-		{`{"v":2,"kind":"prepare"}`, "without a ballot"},
-		{`{"v":2,"kind":"accept","ballot":{"round":1,"inst":"i"}}`, "ballot and value do not belong together"},
-		{`{"v":2,"kind":"accept","ballot":{"round":1,"inst":"i"},"value":{"kind":"GO"}}`, `slot 0 of the fence holds "GO", expected LEADER`},
+		{`{"v":2,"kind":"hello"}`, `invalid "hello" fence message: unknown kind`},
+		{`{"v":2,"kind":"prepare"}`, "ballot is missing"},
+		{`{"v":2,"kind":"accept","ballot":{"round":1,"inst":"i"}}`, "ballot and value do not match"},
+		{`{"v":2,"kind":"accept","ballot":{"round":1,"inst":"i"},"value":{"kind":"GO"}}`, `fence slot 0 contains "GO", expected LEADER`},
 		{`{"v":2,"kind":"ask","slot":-1}`, "slot -1"},
-		{`{"v":2,"kind":"ask","slot":100000}`, "expected 0 to 512"},
+		{`{"v":2,"kind":"ask","slot":100000}`, "must be between 0 and 512"},
 		{`{"v":2,"kind":"ask","sealed":{"epoch":1,"caHash":"","endpoint":""}}`, "sealed without a CA hash"},
 		{`{"v":2,"kind":"ask"}{"v":2}`, "not valid JSON"},
 		{`{"v":2,"kind":"ask","name":"` + strings.Repeat("x", 300) + `"}`, "is 300 bytes long, expected at most 256"},

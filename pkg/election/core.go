@@ -187,11 +187,11 @@ func (s *step) start(e Start) {
 func (s *step) nominate(e Candidate) {
 	l := e.Leader
 	if l.HW != s.state.Hardware.HW || l.Inst != s.state.Inst {
-		s.note("the candidate names instance " + l.Inst + ", this server is " + s.state.Inst + ": not proposed")
+		s.note("not proposing the candidate: its instance is " + l.Inst + ", but this server is " + s.state.Inst)
 		return
 	}
 	if err := l.check(); err != nil {
-		s.note("this server cannot be proposed: " + err.Error())
+		s.note("cannot propose this server as leader: " + err.Error())
 		return
 	}
 	s.candidate = l

@@ -132,18 +132,18 @@ func (c Core) Explain() string {
 	if d.Votes < d.Quorum {
 		return "no leader yet: " + c.describeVotes(d)
 	}
-	here := fmt.Sprintf("the %d votes needed are here", d.Quorum)
+	here := fmt.Sprintf("the %d required votes are present", d.Quorum)
 	if d.Quorum == 1 {
-		here = "the one vote needed is here"
+		here = "the required vote is present"
 	}
 	if len(c.roll.eligible) == 0 {
-		return fmt.Sprintf("no leader yet: %s (%s), but none of these servers may become a control plane; "+
-			"boot one that spec.servers.eligible selects, or check its tag and hostname", here, strings.Join(d.Present, ", "))
+		return fmt.Sprintf("no leader yet: %s (%s), but none of these servers is eligible to be a control plane; "+
+			"boot a server that matches spec.servers.eligible, or check its tag and hostname", here, strings.Join(d.Present, ", "))
 	}
 	if c.self.Eligible && !c.fit.LeaderFit {
-		return "no leader yet: enough servers are here; this one is not ready to lead: " + c.reasons()
+		return "no leader yet: enough servers are present, but this server is not ready to lead: " + c.reasons()
 	}
-	return fmt.Sprintf("no leader yet: %s; the vote for one of %s is under way", here, c.names(c.roll.eligible))
+	return fmt.Sprintf("no leader yet: %s; election in progress (candidates: %s)", here, c.names(c.roll.eligible))
 }
 
 // explainBar speaks when this server may not vote.
@@ -162,19 +162,19 @@ func (c Core) explainExclusion() string {
 				best, count = x.sealed, n
 			}
 		}
-		return fmt.Sprintf("a cluster with CA %s exists already, but this server has no record of it; it joins once %d servers confirm the cluster, %d have "+
-			"so far; boot more of the cluster's servers, or compare the hash with a control plane and run here: bootstrap approve --ca %s; if that cluster is gone, power off the servers that report it (%s), then: systemctl restart muster", best.CAHash, Majority(c.cfg.N), count, best.CAHash, c.claimedCAs())
+		return fmt.Sprintf("a cluster with CA %s already exists, but this server has no record of it; it will join once %d servers confirm the cluster (%d "+
+			"so far); boot more of the cluster's servers, or verify the hash on a control plane and run on this server: bootstrap approve --ca %s; if that cluster no longer exists, power off the servers that report it (%s), then run: systemctl restart muster", best.CAHash, Majority(c.cfg.N), count, best.CAHash, c.claimedCAs())
 	}
 	if b == excludedJoining {
-		text := fmt.Sprintf("this server joins the cluster with CA %s and waits to see one of its servers", c.cfg.JoinCA)
+		text := fmt.Sprintf("this server is joining the cluster with CA %s and is waiting for one of its servers to become reachable", c.cfg.JoinCA)
 		if said := c.claimedCAs(); said != "" {
-			text += "; the visible ones belong to another cluster: " + said
+			text += "; the reachable servers belong to another cluster: " + said
 		}
-		return text + "; check that one is powered on, that this server reaches its gossip port, and spec.join.ca"
+		return text + "; check that a cluster server is powered on, that its gossip port is reachable, and that spec.join.ca is correct"
 	}
 	if b == excludedNoElector {
 		if d := c.Decree(); d.Phase == PhaseForming && d.Votes < d.Quorum {
-			return "this server is not in spec.servers.electors and waits for those that are: " + c.describeVotes(d)
+			return "this server is not in spec.servers.electors and is waiting for the electors: " + c.describeVotes(d)
 		}
 		return ""
 	}
@@ -184,69 +184,69 @@ func (c Core) explainExclusion() string {
 	if b == mayVote || c.state.GoDecided() {
 		return ""
 	}
-	return "this server does not vote: " + strings.Join(c.explainSurplus(), "; ")
+	return "this server cannot vote: " + strings.Join(c.explainSurplus(), "; ")
 }
 
 func (c Core) explainLeader(d Decree) string {
 	if d.Mine {
 		if !c.fit.GoFit {
-			return "this server leads and is not ready for GO: " + c.reasons()
+			return "this server is the leader, but is not ready for GO: " + c.reasons()
 		}
-		return "this server leads and asks for GO: " + c.describeVotes(d)
+		return "this server is the leader and is requesting GO: " + c.describeVotes(d)
 	}
 	if !c.roll.has(d.Leader.Inst) {
-		text := fmt.Sprintf("%s leads epoch %d, has not decided GO and does not answer; power it on, or wait: after %s without it the others elect another leader",
+		text := fmt.Sprintf("%s is the leader of epoch %d, but does not have GO and is not responding; power it on, or wait %s for the other servers to elect a new leader",
 			d.Leader.Name, d.Epoch, silenceDelay)
 		if d.Votes < d.Quorum {
-			text += ", if there are enough of them: " + c.describeVotes(d)
+			text += ", which requires a quorum: " + c.describeVotes(d)
 		}
 		return text
 	}
-	return fmt.Sprintf("%s leads epoch %d and prepares for GO; its own status says what it waits for", d.Leader.Name, d.Epoch)
+	return fmt.Sprintf("%s is the leader of epoch %d and is preparing for GO; run bootstrap status on that server for details", d.Leader.Name, d.Epoch)
 }
 
 func (c Core) explainGo(d Decree) string {
 	switch {
 	case d.Mine && !d.GoConfirmed && len(c.confirm.challengers) > 0:
-		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted, and an operator has started to supersede it on %s: it "+
-			"stays down; power it off, repeat the command there (bootstrap status shows it once this server is no longer visible), then reinstall this server", strings.Join(c.confirm.challengers, ", "))
+		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted, and an operator has started to supersede it on %s, so its control plane "+
+			"stays stopped; power off this server, repeat the supersede command (bootstrap status shows it once this server is unreachable), then reinstall this server", strings.Join(c.confirm.challengers, ", "))
 	case d.Mine && !d.GoConfirmed:
-		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted; it continues once %d of %d servers confirm the election, %d have so far "+
-			"(itself included); boot the others", Majority(d.Expect), d.Expect, 1+c.validVotes(c.confirm.votes))
+		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted; it will continue once %d of %d servers confirm the election (%d so far, "+
+			"including this server); boot the other servers", Majority(d.Expect), d.Expect, 1+c.validVotes(c.confirm.votes))
 	case d.Mine:
 		return "this server is creating the first control plane"
 	case !c.roll.has(d.Leader.Inst):
-		return fmt.Sprintf("%s was elected to create the first control plane and does not answer; no other server takes over automatically, "+
-			"because it may still be running: power it on; if it is permanently gone, power it off and run on a server that may become a control plane (%s): "+
+		return fmt.Sprintf("%s was elected to create the first control plane and is not responding; no other server will take over automatically, "+
+			"because it may still be running: power it on; if it is permanently lost, power it off and run on an eligible server (%s): "+
 			"bootstrap supersede --epoch %d --confirm-dead %s", d.Leader.Name, c.successors(), d.Epoch, d.Leader.HW)
 	}
-	return fmt.Sprintf("%s is creating the first control plane; journalctl -u kubeadm-init there shows its progress", d.Leader.Name)
+	return fmt.Sprintf("%s is creating the first control plane (see journalctl -u kubeadm-init on that server)", d.Leader.Name)
 }
 
 // votes says how many votes are here and who is missing.
 func (c Core) describeVotes(d Decree) string {
-	text := fmt.Sprintf("%d of %d votes needed, %d here", d.Quorum, d.Expect, d.Votes)
+	text := fmt.Sprintf("%d of %d votes needed, %d present", d.Quorum, d.Expect, d.Votes)
 	missing := max(d.Expect-d.Votes, 0)
 	switch unnamed := missing - len(d.Missing); {
 	case missing == 0:
 		return text + " (" + strings.Join(d.Present, ", ") + ")"
 	case len(d.Missing) == 0:
-		text += fmt.Sprintf(", missing: %d that never answered", missing)
+		text += fmt.Sprintf(", missing: %d that never responded", missing)
 	case unnamed <= 0:
 		text += ", missing: " + strings.Join(d.Missing, ", ")
 	default:
-		text += fmt.Sprintf(", missing: %s and %d that never answered", strings.Join(d.Missing, ", "), unnamed)
+		text += fmt.Sprintf(", missing: %s and %d that never responded", strings.Join(d.Missing, ", "), unnamed)
 	}
-	text += fmt.Sprintf(" (here: %s); power them on, or check that they reach this server's gossip and enrolment ports", strings.Join(d.Present, ", "))
+	text += fmt.Sprintf(" (present: %s); power on the missing servers, or check that they can reach this server's gossip and enrolment ports", strings.Join(d.Present, ", "))
 	if low := Majority(d.Expect); d.Quorum > low && d.Votes >= low {
-		text += fmt.Sprintf("; if they never come: bootstrap quorum --majority lets %d decide", low)
+		text += fmt.Sprintf("; if they are permanently unavailable, run bootstrap quorum --majority to lower the quorum to %d", low)
 	}
 	return text
 }
 
 func (c Core) reasons() string {
 	if len(c.fit.Reasons) == 0 {
-		return "preparation is under way"
+		return "preparation is in progress"
 	}
 	return strings.Join(c.fit.Reasons, "; ")
 }

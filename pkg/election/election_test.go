@@ -88,8 +88,8 @@ func TestArrivals(t *testing.T) {
 		w.run(time.Minute)
 	}
 	w.wantPhases("forming forming forming off off")
-	want := "no leader yet: 4 of 5 votes needed, 3 here, missing: 2 that never answered (here: cp0, cp1, cp2); " +
-		"power them on, or check that they reach this server's gossip and enrolment ports; if they never come: bootstrap quorum --majority lets 3 decide"
+	want := "no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp0, cp1, cp2); " +
+		"power on the missing servers, or check that they can reach this server's gossip and enrolment ports; if they are permanently unavailable, run bootstrap quorum --majority to lower the quorum to 3"
 	if got := w.servers[1].core.Explain(); got != want {
 		t.Errorf("Explain:\n got %s\nwant %s", got, want)
 	}
@@ -119,7 +119,7 @@ func TestNamesTheMissing(t *testing.T) {
 	if diff := cmp.Diff(Decree{Phase: PhaseForming, Votes: 1, Quorum: 3, Expect: 4, Present: []string{"cp0"}, Missing: []string{"cp2"}}, d, addresses); diff != "" {
 		t.Error(diff)
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "3 of 4 votes needed, 1 here, missing: cp2 and 2 that never answered (here: cp0)") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "3 of 4 votes needed, 1 present, missing: cp2 and 2 that never responded (present: cp0)") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -134,7 +134,7 @@ func TestRank(t *testing.T) {
 	w.meet(w.servers...)
 	w.quiet()
 	w.wantPhases("forming forming forming forming")
-	if got := w.servers[1].core.Explain(); got != "no leader yet: enough servers are here; this one is not ready to lead: no address yet" {
+	if got := w.servers[1].core.Explain(); got != "no leader yet: enough servers are present, but this server is not ready to lead: no address yet" {
 		t.Errorf("Explain = %q", got)
 	}
 	w.run(rankDelay - time.Millisecond)
@@ -156,7 +156,7 @@ func TestNobodyEligible(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(time.Hour)
 	w.wantPhases("forming forming")
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "none of these servers may become a control plane") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "none of these servers is eligible to be a control plane") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -170,7 +170,7 @@ func TestUnfitLeader(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(unfitDelay - time.Second)
 	w.wantPhases("leader leader leader")
-	if got := w.servers[0].core.Explain(); got != "this server leads and is not ready for GO: kubelet is missing" {
+	if got := w.servers[0].core.Explain(); got != "this server is the leader, but is not ready for GO: kubelet is missing" {
 		t.Errorf("Explain = %q", got)
 	}
 	w.run(2 * time.Second)
@@ -209,7 +209,7 @@ func TestSilentLeader(t *testing.T) {
 	w.meet(w.servers[1:]...)
 	w.run(silenceDelay - time.Second)
 	w.wantPhases("off leader leader leader")
-	if got := w.servers[2].core.Explain(); !strings.Contains(got, "cp0 leads epoch 0, has not decided GO and does not answer") {
+	if got := w.servers[2].core.Explain(); !strings.Contains(got, "cp0 is the leader of epoch 0, but does not have GO and is not responding") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.run(rankDelay * 4)
@@ -233,7 +233,7 @@ func TestSilentGoHolder(t *testing.T) {
 	if len(w.goHeld) != 1 {
 		t.Errorf("GO was held by %v", w.goHeld)
 	}
-	if got := w.servers[1].core.Explain(); !strings.Contains(got, "no other server takes over automatically") {
+	if got := w.servers[1].core.Explain(); !strings.Contains(got, "no other server will take over automatically") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -254,7 +254,7 @@ func TestGoConfirmed(t *testing.T) {
 	w.meet(w.servers[0], w.servers[1])
 	w.run(time.Minute)
 	stands(false)
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "once 3 of 5 servers confirm the election, 2 have so far (itself included)") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "once 3 of 5 servers confirm the election (2 so far, including this server)") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.meet(w.servers[:3]...)

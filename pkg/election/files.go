@@ -45,14 +45,14 @@ func Newest(files [2]StateFile) (*State, string) {
 			one, other = b, a
 		}
 		if one.State.Seq != 1 {
-			return nil, fmt.Sprintf("%s holds write %d, but %s is missing, which may have held the newest", one.Path, one.State.Seq, other.Path)
+			return nil, fmt.Sprintf("%s contains write %d, but %s is missing and may have contained a newer one", one.Path, one.State.Seq, other.Path)
 		}
 		return &one.State, ""
 	case a.State.Seq+1 != b.State.Seq && b.State.Seq+1 != a.State.Seq:
-		return nil, fmt.Sprintf("%s holds write %d and %s write %d, expected neighbours: one of them was restored from a copy",
+		return nil, fmt.Sprintf("%s contains write %d and %s contains write %d, expected consecutive numbers: one file was restored from a copy",
 			a.Path, a.State.Seq, b.Path, b.State.Seq)
 	case a.State.Inst != b.State.Inst:
-		return nil, fmt.Sprintf("%s is of instance %s, %s of %s", a.Path, a.State.Inst, b.Path, b.State.Inst)
+		return nil, fmt.Sprintf("%s belongs to instance %s, but %s belongs to instance %s", a.Path, a.State.Inst, b.Path, b.State.Inst)
 	case a.State.Seq > b.State.Seq:
 		return &a.State, ""
 	}

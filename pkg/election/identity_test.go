@@ -37,13 +37,13 @@ func TestFleetWithOneUUID(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(time.Hour)
 	w.wantPhases("forming forming forming")
-	want := "3 running instances have the hardware ID uuid (cp0 at 10.0.0.1, cp1 at 10.0.0.2, cp2 at 10.0.0.3): none votes; power all but one off, " +
+	want := "3 running instances have the hardware ID uuid (cp0 at 10.0.0.1, cp1 at 10.0.0.2, cp2 at 10.0.0.3): none can vote; power off all but one, " +
 		"or set spec.identity.source to mac if the firmware gives every server the same UUID"
 	for _, s := range w.servers {
 		if got := w.only(s); got != want {
 			t.Errorf("%s: %s", s.self.Name, got)
 		}
-		if got := s.core.Explain(); got != "this server does not vote: "+want {
+		if got := s.core.Explain(); got != "this server cannot vote: "+want {
 			t.Errorf("%s waits for %q", s.self.Name, got)
 		}
 	}
@@ -79,7 +79,7 @@ func TestTwoLivesOfOneHardware(t *testing.T) {
 		}
 		w.meet(here...)
 		w.run(time.Minute)
-		const want = "two running instances have the hardware ID hw00 (cp0 at 10.0.0.1, cp0 at 10.0.0.%): neither votes; power one off, " +
+		const want = "two running instances have the hardware ID hw00 (cp0 at 10.0.0.1, cp0 at 10.0.0.%): neither can vote; power off one, " +
 			"or set spec.identity.source to mac if the firmware gives every server the same UUID"
 		for _, s := range here {
 			if got := w.only(s); got != strings.Replace(want, "%", string(rune('1'+n)), 1) {
@@ -120,8 +120,8 @@ func TestCopyOfADisk(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(time.Hour)
 	for s, other := range map[*server]string{holder: "10.0.0.4", double: "10.0.0.1"} {
-		want := "this server's instance " + holder.disk.Inst + " also answers at " + other + ": two servers run from copies of one disk, and both stop; " +
-			"power one off, remove /var/lib/muster on it and boot it again: the other then continues automatically; if it never boots again, run systemctl restart muster on the other"
+		want := "this server's instance " + holder.disk.Inst + " is also running at " + other + ": two servers booted from copies of the same disk, and both have stopped; " +
+			"power off one, remove /var/lib/muster on it and boot it again, and the other will continue automatically; if you do not boot it again, run systemctl restart muster on the other"
 		if got := w.only(s); got != want {
 			t.Errorf("%s: %s", s.self.Name, got)
 		}

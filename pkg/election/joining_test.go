@@ -27,14 +27,14 @@ func TestJoining(t *testing.T) {
 	if d := w.servers[0].core.Decree(); d.Votes != 2 {
 		t.Errorf("%d votes are counted, expected 2", d.Votes)
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "missing: 1 that never answered (") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "missing: 1 that never responded (") {
 		t.Errorf("servers that join are missed: %q", got)
 	}
 	again := testConfig(5, cluster.QuorumMajority) // a server that joins may be told other numbers
 	again.Joining, again.JoinCA = true, late.JoinCA
 	w.servers[3].up, w.servers[3].cfg = false, again
 	w.bootUp(w.servers[3])
-	if got := w.servers[3].core.Explain(); !strings.HasPrefix(got, "this server joins the cluster with CA") {
+	if got := w.servers[3].core.Explain(); !strings.HasPrefix(got, "this server is joining the cluster with CA") {
 		t.Errorf("with other numbers: %q", got)
 	}
 	w.bootUp(w.servers[2])
@@ -43,7 +43,7 @@ func TestJoining(t *testing.T) {
 	w.step(w.servers[0], InitDone{Endpoint: "e:6443"})
 	w.run(time.Minute)
 	w.wantPhases("sealed sealed sealed sealed forming")
-	if got := w.servers[4].core.Explain(); !strings.Contains(got, "this server joins the cluster with CA sha256:another and waits to see one of its servers; the visible ones belong to another cluster: cp0, cp1, cp2, cp3: CA sha256:ca-inst001;") {
+	if got := w.servers[4].core.Explain(); !strings.Contains(got, "this server is joining the cluster with CA sha256:another and is waiting for one of its servers to become reachable; the reachable servers belong to another cluster: cp0, cp1, cp2, cp3: CA sha256:ca-inst001;") {
 		t.Errorf("Explain = %q", got)
 	}
 	for _, i := range []int{0, 3} {
@@ -81,7 +81,7 @@ func TestJoiningSuperseded(t *testing.T) {
 	w.step(w.servers[1], InitDone{Endpoint: "e:6443"})
 	w.run(time.Minute)
 	w.wantPhases("off sealed sealed go")
-	if got := w.servers[3].core.Explain(); !strings.Contains(got, "the visible ones belong to another cluster: cp1, cp2: CA sha256:ca-inst002") {
+	if got := w.servers[3].core.Explain(); !strings.Contains(got, "the reachable servers belong to another cluster: cp1, cp2: CA sha256:ca-inst002") {
 		t.Errorf("Explain = %q", got)
 	}
 }

@@ -36,10 +36,10 @@ type Preview struct{ Effects, Risks []string }
 // checks the same again.
 func (c Core) Preview(e Event) (Preview, error) {
 	if !c.started {
-		return Preview{}, errors.New("this server's fence is still starting: try again in a moment")
+		return Preview{}, errors.New("the fence is still starting on this server: try again in a moment")
 	}
 	if b := c.ownExclusion(); b != mayVote && b != excludedEvidence {
-		return Preview{}, fmt.Errorf("this server does not vote: %s", c.whyExcluded())
+		return Preview{}, fmt.Errorf("this server cannot vote: %s", c.whyExcluded())
 	}
 	switch e := e.(type) {
 	case Lower:
@@ -49,7 +49,7 @@ func (c Core) Preview(e Event) (Preview, error) {
 	case Approve:
 		return c.previewApprove(e)
 	}
-	return Preview{}, fmt.Errorf("%T is no operator's act", e)
+	return Preview{}, fmt.Errorf("%T is not an operator command", e)
 }
 
 // whyExcluded says why this server does not vote, for whoever gives it an order.
@@ -66,7 +66,7 @@ func (c Core) whyExcluded() string {
 // execute carries out an operator's order unless it is refused.
 func (s *step) execute(e Event) {
 	if _, err := s.Preview(e); err != nil {
-		s.note("the operator's command was refused: " + err.Error())
+		s.note("operator command refused: " + err.Error())
 		return
 	}
 	switch e := e.(type) {
@@ -84,17 +84,17 @@ func (c Core) previewLower() (Preview, error) {
 	n, low := c.cfg.N, Majority(c.cfg.N)
 	switch {
 	case c.state.GoDecided() || c.state.IsSealed():
-		return Preview{}, errors.New("GO is decided: no vote is waiting for a quorum")
+		return Preview{}, errors.New("GO has already been granted: no vote is waiting for a quorum")
 	case c.state.Lowered:
-		return Preview{}, fmt.Errorf("the quorum is already lowered: %d of %d decide", low, n)
+		return Preview{}, fmt.Errorf("the quorum has already been lowered to %d of %d", low, n)
 	case c.cfg.Q <= low:
-		return Preview{}, fmt.Errorf("the quorum is already %d of %d and cannot be lower: both sides of a split network could decide on their own", c.cfg.Q, n)
+		return Preview{}, fmt.Errorf("the quorum is already %d of %d and cannot be lowered: both sides of a network partition could elect a leader", c.cfg.Q, n)
 	}
 	before, after := Tolerated(n, c.cfg.Q), Tolerated(n, low)
 	return Preview{
-		Effects: []string{fmt.Sprintf("from now on %d of %d servers decide, instead of %d; this is saved to disk, and the visible servers are told", low, n, c.cfg.Q)},
-		Risks: []string{fmt.Sprintf("until now the vote tolerated up to %d wiped or surplus servers, from now on up to %d: make sure that no more servers "+
-			"were reinstalled since they first booted, and that no more than %d run with this user-data", before, after, n)},
+		Effects: []string{fmt.Sprintf("the quorum will be %d of %d servers instead of %d; the change is saved to disk and sent to all reachable servers", low, n, c.cfg.Q)},
+		Risks: []string{fmt.Sprintf("the number of wiped or surplus servers that the vote tolerates drops from %d to %d: make sure that no more servers than that "+
+			"have been reinstalled since their first boot, and that at most %d are running with this user-data", before, after, n)},
 	}, nil
 }
 
@@ -102,28 +102,28 @@ func (c Core) previewSupersede(e Supersede) (Preview, error) {
 	l, epoch, led := c.state.Leader()
 	switch {
 	case !led || !c.state.GoDecided():
-		return Preview{}, fmt.Errorf("GO of epoch %d is not decided, so there is nobody to supersede: a leader that stays silent is replaced automatically after %s", epoch, silenceDelay)
+		return Preview{}, fmt.Errorf("GO has not been granted in epoch %d, so there is no server to supersede: an unresponsive leader is replaced automatically after %s", epoch, silenceDelay)
 	case e.Epoch != epoch:
-		return Preview{}, fmt.Errorf("epoch %d is not the current one: GO of epoch %d belongs to %s (hardware %s)", e.Epoch, epoch, l.Name, l.HW)
+		return Preview{}, fmt.Errorf("epoch %d is not the current epoch: GO for epoch %d is held by %s (hardware %s)", e.Epoch, epoch, l.Name, l.HW)
 	case e.Dead != l.HW:
-		return Preview{}, fmt.Errorf("hardware %s does not hold GO of epoch %d: %s does, its hardware ID is %s", e.Dead, epoch, l.Name, l.HW)
+		return Preview{}, fmt.Errorf("hardware %s does not hold GO for epoch %d: it is held by %s (hardware ID %s)", e.Dead, epoch, l.Name, l.HW)
 	case l.Inst == c.state.Inst:
-		return Preview{}, errors.New("this server itself holds GO, and cannot declare itself dead")
+		return Preview{}, errors.New("this server holds GO and cannot supersede itself")
 	case l.HW == c.state.Hardware.HW:
-		return Preview{}, fmt.Errorf("this server was reinstalled on the hardware that holds GO, which has no vote here; run the command on one of: %s", c.successors())
+		return Preview{}, fmt.Errorf("this server was reinstalled on the hardware that holds GO and cannot take part in this vote; run the command on one of: %s", c.successors())
 	}
 	if why := c.refuseToSupersede(e.LoseCluster); why != "" {
 		return Preview{}, errors.New(why)
 	}
 	if c.state.Config != c.hash { // the cluster is sealed, otherwise this server would be excluded
 		return Preview{}, errors.New("this server's expect, quorum or electors differ from those the cluster was formed with, so it would count votes " +
-			"wrongly; run the command on another server, or restore the first user-data here")
+			"incorrectly; run the command on another server, or restore the original user-data on this server")
 	}
 	if !c.self.Eligible || c.candidate == (Leader{}) {
-		return Preview{}, fmt.Errorf("this server may not become a control plane, or is not ready to; run the command on one that may: %s", c.successors())
+		return Preview{}, fmt.Errorf("this server is not eligible or not ready to become a control plane; run the command on an eligible server: %s", c.successors())
 	}
 	if slices.Contains(c.state.voidWith(l), c.candidate.CAHash) {
-		return Preview{}, fmt.Errorf("this server has the CA of the lost cluster (%s), and needs a new one to lead: reset "+
+		return Preview{}, fmt.Errorf("this server has the CA of the lost cluster (%s) and needs a new CA to become the leader: reset "+
 			"it first (kubeadm reset -f, remove /etc/kubernetes/pki and /var/lib/muster/pki/kubernetes, systemctl restart muster)", c.candidate.CAHash)
 	}
 	return c.supersedePreview(e, l), nil
@@ -134,18 +134,18 @@ func (c Core) supersedePreview(e Supersede, l Leader) Preview {
 	here := c.votersFor(slot)
 	o := Preview{
 		Effects: []string{
-			fmt.Sprintf("%s (%s, hardware %s) loses GO of epoch %d; this server leads epoch %d with its own CA, once %d of %d servers, without %s, vote for it; %d are here (%s)",
+			fmt.Sprintf("%s (%s, hardware %s) will lose GO for epoch %d; this server will lead epoch %d with its own CA once %d of %d servers, excluding %s, vote for it; %d present (%s)",
 				l.Name, l.Address, l.HW, e.Epoch, e.Epoch+1, need, c.cfg.N, l.Name, len(here), c.names(here)),
-			fmt.Sprintf("the cluster CA %s becomes invalid: from then on all servers reject whatever %s created", l.CAHash, l.Name),
+			fmt.Sprintf("the cluster CA %s will become invalid: all servers will reject anything that %s created", l.CAHash, l.Name),
 		},
-		Risks: []string{fmt.Sprintf("if %s is still running, it may be creating a cluster of its own, and there would be two: power it off or disconnect it before you confirm; "+
-			"when it boots again it starts nothing, and must be reinstalled", l.Name)},
+		Risks: []string{fmt.Sprintf("if %s is still running, it may be creating a second cluster: power it off or disconnect it before you confirm; "+
+			"if it boots again, it will not start Kubernetes and must be reinstalled", l.Name)},
 	}
 	if c.state.IsSealed() {
 		o.Risks = []string{
 			fmt.Sprintf("if %s is still running, there will be two clusters: power it off or disconnect it before you confirm, and never boot it from its disk again: "+
-				"it would run the old cluster, and announce its addresses, until it learns of this decree", l.Name),
-			"the cluster is sealed: everything in it is lost, and every node that joined it must be reset",
+				"it would run the old cluster and announce its addresses until it receives this decree", l.Name),
+			"the cluster is sealed: all of its data will be lost, and every node that joined it must be reset",
 		}
 	}
 	return o
@@ -161,7 +161,7 @@ func (c Core) successors() string {
 		}
 	}
 	if len(able) == 0 {
-		return "none is visible; boot one that spec.servers.eligible selects"
+		return "none is reachable; boot a server that matches spec.servers.eligible"
 	}
 	return c.names(able)
 }
@@ -172,11 +172,11 @@ func (c *Core) refuseToSupersede(loseCluster bool) string {
 	l, epoch, _ := c.state.Leader()
 	switch {
 	case c.state.Sealed.Closed:
-		return "too late: a second etcd member votes, so etcd is the authority; restore etcd from a member or a backup, or start over with a new spec.id"
+		return "too late to supersede: etcd already has a second voting member; restore etcd from a member or a backup, or start over with a new spec.id"
 	case c.state.IsSealed() && !loseCluster:
-		return fmt.Sprintf("epoch %d is sealed: its cluster exists (CA %s); it can only be abandoned as a whole, with --lose-cluster", epoch, l.CAHash)
+		return fmt.Sprintf("epoch %d is sealed and its cluster exists (CA %s); to abandon the entire cluster, add --lose-cluster", epoch, l.CAHash)
 	case c.roll.has(l.Inst):
-		return fmt.Sprintf("%s is still visible to %s, so it is not dead; power it off or disconnect it, and wait until status no longer shows it", l.Name, c.self.Name)
+		return fmt.Sprintf("%s is still reachable from %s; power it off or disconnect it, and wait until bootstrap status no longer lists it", l.Name, c.self.Name)
 	}
 	return ""
 }
@@ -187,14 +187,14 @@ func (s *step) noteRefusal(from Sender, m Message) {
 		return
 	}
 	s.refusals = slices.DeleteFunc(slices.Clone(s.refusals), func(x remark) bool { return x.inst == from.Inst })
-	s.refusals = append(s.refusals, remark{inst: from.Inst, text: m.Name + " refuses: " + m.Refusal})
+	s.refusals = append(s.refusals, remark{inst: from.Inst, text: m.Name + " refused: " + m.Refusal})
 }
 
 func (c Core) explainSuperseding() string {
 	l, _, _ := c.state.Leader()
 	slot := c.state.known()
 	here := c.votersFor(slot)
-	text := fmt.Sprintf("superseding %s: %d of %d votes needed, %d here (%s)", l.Name, c.quorum(slot), c.cfg.N, len(here), c.names(here))
+	text := fmt.Sprintf("superseding %s: %d of %d votes needed, %d present (%s)", l.Name, c.quorum(slot), c.cfg.N, len(here), c.names(here))
 	for _, r := range c.refusals {
 		text += "; " + r.text
 	}
@@ -206,22 +206,22 @@ func (c Core) explainSuperseding() string {
 
 func (c Core) previewApprove(e Approve) (Preview, error) {
 	if c.state.IsSealed() {
-		return Preview{}, fmt.Errorf("this server already knows its cluster, with CA %s", c.state.Sealed.CAHash)
+		return Preview{}, fmt.Errorf("this server already belongs to the cluster with CA %s", c.state.Sealed.CAHash)
 	}
 	for _, x := range c.claims {
 		if x.sealed.CAHash == e.CAHash {
 			return Preview{
-				Effects: []string{fmt.Sprintf("this server accepts the word of %s that its cluster is the one with CA %s, and joins it", c.roll.name(x.hw), e.CAHash)},
-				Risks: []string{"compare the hash with a control plane that you trust (kubeadm token create --print-join-command prints it there): " +
-					"with a wrong hash this server joins somebody else's cluster"},
+				Effects: []string{fmt.Sprintf("this server will trust %s and join its cluster, which has CA %s", c.roll.name(x.hw), e.CAHash)},
+				Risks: []string{"verify the hash on a control plane that you trust (kubeadm token create --print-join-command prints it): " +
+					"with the wrong hash, this server would join another cluster"},
 			}, nil
 		}
 	}
 	said := c.claimedCAs()
 	if said == "" {
-		return Preview{}, errors.New("no visible server reports an existing cluster, so there is nothing to approve; bootstrap status shows what this server waits for")
+		return Preview{}, errors.New("nothing to approve: no reachable server reports an existing cluster; run bootstrap status to see what this server is waiting for")
 	}
-	return Preview{}, fmt.Errorf("no visible server reports a cluster with CA %s: %s", e.CAHash, said)
+	return Preview{}, fmt.Errorf("no reachable server reports a cluster with CA %s: %s", e.CAHash, said)
 }
 
 // claimedCAs lists the CAs of the clusters that servers in sight claim to be in.

@@ -18,14 +18,14 @@ func TestLower(t *testing.T) {
 	w.run(time.Hour)
 	w.wantPhases("forming forming forming forming forming")
 	order, err := w.servers[1].core.Preview(Lower{})
-	if err != nil || !strings.Contains(order.Risks[0], "tolerated up to 2 wiped or surplus servers, from now on up to 0") {
+	if err != nil || !strings.Contains(order.Risks[0], "wiped or surplus servers that the vote tolerates drops from 2 to 0") {
 		t.Errorf("%+v, %v", order, err)
 	}
 	w.step(w.servers[1], Lower{})
 	w.step(w.servers[4], Lower{})
 	w.run(time.Hour)
 	w.wantPhases("go go go forming forming")
-	if got := refusal(w.servers[4], Lower{}); got != "the quorum is already lowered: 3 of 5 decide" {
+	if got := refusal(w.servers[4], Lower{}); got != "the quorum has already been lowered to 3 of 5" {
 		t.Errorf("%q", got)
 	}
 	if got := w.servers[3].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "an operator lowered the quorum to 3 of 5") {
@@ -43,10 +43,10 @@ func TestLower(t *testing.T) {
 func TestLowerRefused(t *testing.T) {
 	w := newWorld(t, 2, cluster.QuorumSafe)
 	w.bootUp(w.servers[0])
-	if got := refusal(w.servers[0], Lower{}); !strings.HasPrefix(got, "the quorum is already 2 of 2 and cannot be lower") {
+	if got := refusal(w.servers[0], Lower{}); !strings.HasPrefix(got, "the quorum is already 2 of 2 and cannot be lowered") {
 		t.Errorf("%q", got)
 	}
-	if got := refusal(toGo(t, 4).servers[1], Lower{}); !strings.HasPrefix(got, "GO is decided") {
+	if got := refusal(toGo(t, 4).servers[1], Lower{}); !strings.HasPrefix(got, "GO has already been granted") {
 		t.Errorf("%q", got)
 	}
 }
@@ -60,7 +60,7 @@ func TestApprove(t *testing.T) {
 	w.servers[1].wipe()
 	w.bootUp(w.servers[1])
 	ca := "sha256:ca-inst001"
-	if got := refusal(w.servers[1], Approve{CAHash: ca}); !strings.HasPrefix(got, "no visible server reports an existing cluster") {
+	if got := refusal(w.servers[1], Approve{CAHash: ca}); !strings.HasPrefix(got, "nothing to approve: no reachable server reports an existing cluster") {
 		t.Errorf("%q", got)
 	}
 	w.meet(w.servers...)
@@ -69,7 +69,7 @@ func TestApprove(t *testing.T) {
 	if got := w.servers[1].core.Explain(); !strings.Contains(got, "bootstrap approve --ca "+ca) {
 		t.Errorf("Explain = %q", got)
 	}
-	if got := refusal(w.servers[1], Approve{CAHash: "sha256:other"}); got != "no visible server reports a cluster with CA sha256:other: cp0: CA "+ca {
+	if got := refusal(w.servers[1], Approve{CAHash: "sha256:other"}); got != "no reachable server reports a cluster with CA sha256:other: cp0: CA "+ca {
 		t.Errorf("%q", got)
 	}
 	w.step(w.servers[1], Approve{CAHash: ca})

@@ -9,7 +9,7 @@ import (
 
 // startOver is the remedy for a server whose disk remembers something that
 // cannot be reconciled.
-const startOver = "to use it in this cluster, reinstall it, with another hostname if it already had a role there"
+const startOver = "to use this server in this cluster, reinstall it, with a different hostname if it already had a role in the cluster"
 
 // Problems are the sentences that an operator must see, sorted: servers too
 // many, twice or counting differently, and why this one takes no part.
@@ -33,7 +33,7 @@ func (c Core) Problems() []string {
 			out = append(out, fmt.Sprintf("an operator lowered the quorum to %d of %d: one wiped or surplus server could create a second cluster", Majority(c.cfg.N), c.cfg.N))
 		}
 	} else if c.state.Config != c.hash && !c.foreign() && !c.cfg.Joining {
-		out = append(out, "the user-data's expect, quorum or electors differ from those the cluster was formed with; it is sealed, so they are ignored")
+		out = append(out, "expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed")
 	}
 	for _, x := range c.otherConfig {
 		out = append(out, x.text)
@@ -53,19 +53,19 @@ func (c Core) exclusionCause() string {
 		return c.roll.clone
 	case excludedReconfigured:
 		return fmt.Sprintf("this server first booted with expect: %d (config %.8s), but its user-data now has %d (config %.8s), so it "+
-			"does not vote; restore the first user-data", c.state.N, c.state.Config, c.cfg.N, c.hash)
+			"cannot vote; restore the original user-data", c.state.N, c.state.Config, c.cfg.N, c.hash)
 	case excludedJoining:
-		return "this server booted with joining user-data (spec.join): it joins the cluster with CA " + c.cfg.JoinCA + " and does not vote"
+		return "this server booted with joining user-data (spec.join): it will join the cluster with CA " + c.cfg.JoinCA + " and does not vote"
 	case excludedSuperseded:
 		return c.supersededText()
 	case excludedEvidence:
-		return fmt.Sprintf("there is no decree on this disk, but %s: this server does not vote; %s", c.evidence, startOver)
+		return fmt.Sprintf("no decree found on this disk, but %s: this server cannot vote; %s", c.evidence, startOver)
 	}
 	return ""
 }
 
 func foreignText(s State, cfg Config) string {
-	return fmt.Sprintf("the state on this disk belongs to cluster %s, but the user-data to cluster %s: nothing is changed; %s", s.SpecID, cfg.SpecID, startOver)
+	return fmt.Sprintf("the state on this disk belongs to cluster %s, but the user-data is for cluster %s: no changes were made; %s", s.SpecID, cfg.SpecID, startOver)
 }
 
 // firstControlPlaneGone says that the only control plane of a sealed cluster is
@@ -76,18 +76,18 @@ func (c Core) firstControlPlaneGone() string {
 	if c.superseding != (Supersede{}) || !led || !c.state.IsSealed() || c.state.Sealed.Closed || l.Inst == c.state.Inst || c.roll.has(l.Inst) {
 		return ""
 	}
-	return fmt.Sprintf("%s, the first control plane, is not visible, and no second etcd member is known to vote: power it on; if its disk is lost, so is the cluster: "+
-		"power it off, and on a server that may become a control plane (%s) run: bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
+	return fmt.Sprintf("%s, the first control plane, is unreachable, and etcd has no other known voting member: power it on; if its disk is lost, so is the cluster: "+
+		"power it off, and run on an eligible server (%s): bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
 }
 
 // supersededText is for a server whose GO was replaced.
 func (c Core) supersededText() string {
 	l, epoch, led := c.state.Leader()
-	text := "this server held GO and was superseded by an operator's order"
+	text := "this server held GO and was superseded by an operator"
 	if led {
-		text += fmt.Sprintf(": %s leads epoch %d now", l.Name, epoch)
+		text += fmt.Sprintf(": %s is now the leader of epoch %d", l.Name, epoch)
 	}
-	return text + "; what it created is invalid and stays down; " + startOver
+	return text + "; its control plane is invalid and will not be started; " + startOver
 }
 
 // explainSurplus names the servers that are one too many, and the hardware ids
@@ -96,17 +96,17 @@ func (c Core) explainSurplus() []string {
 	var out []string
 	for _, hw := range c.roll.duplicates {
 		lives := c.instancesOf(hw)
-		number, verdict, off := "two", "neither votes", "one"
+		number, verdict, off := "two", "neither can vote", "one"
 		if len(lives) > 2 {
-			number, verdict, off = strconv.Itoa(len(lives)), "none votes", "all but one"
+			number, verdict, off = strconv.Itoa(len(lives)), "none can vote", "all but one"
 		}
-		out = append(out, fmt.Sprintf("%s running instances have the hardware ID %s (%s): %s; power %s off, "+
+		out = append(out, fmt.Sprintf("%s running instances have the hardware ID %s (%s): %s; power off %s, "+
 			"or set spec.identity.source to mac if the firmware gives every server the same UUID", number, hw, strings.Join(lives, ", "), verdict, off))
 	}
 	if n := c.surplus(); n > 0 {
 		text := fmt.Sprintf("%d servers share this user-data, which expects %d: %s", c.cfg.N+n, c.cfg.N, c.names(c.roll.hardware))
 		if limit := c.cfg.N + Tolerated(c.cfg.N, c.quorum(c.state.known())); c.cfg.N+n > limit {
-			text += fmt.Sprintf("; with more than %d nobody votes: power off those that do not belong, or list the voters in spec.servers.electors", limit)
+			text += fmt.Sprintf("; voting is suspended with more than %d servers: power off the surplus servers, or list the voters in spec.servers.electors", limit)
 		}
 		out = append(out, text)
 	}

@@ -52,12 +52,12 @@ func (s *step) receive(from Sender, m Message) {
 
 // noteOtherConfig records that a server runs with another config.
 func (s *step) noteOtherConfig(from Sender, m Message) {
-	text := fmt.Sprintf("%s has expect: %d, this server has %d", m.Name, m.N, s.cfg.N)
+	text := fmt.Sprintf("%s has expect: %d, but this server has %d", m.Name, m.N, s.cfg.N)
 	if m.N == s.cfg.N {
 		text = fmt.Sprintf("%s has a different quorum rule or different electors than this server", m.Name)
 	}
 	if s.state.IsSealed() {
-		text += "; the cluster is sealed, so it no longer matters"
+		text += "; this has no effect because the cluster is sealed"
 	} else {
 		text += ": they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"
 	}
@@ -105,7 +105,7 @@ func (s *step) learn(from Sender, m Message) {
 	known := s.state.known()
 	for i, v := range m.Decided {
 		if i < known && s.state.Slots[i].Decided != v {
-			s.contradiction(fmt.Sprintf("%s says that slot %d decided %s, this server knows %s", m.Name, i, v.describe(), s.state.Slots[i].Decided.describe()))
+			s.contradiction(fmt.Sprintf("%s reports that slot %d decided %s, but this server recorded %s", m.Name, i, v.describe(), s.state.Slots[i].Decided.describe()))
 			return
 		}
 	}
@@ -146,8 +146,8 @@ func (v Value) describe() string {
 // while no more servers were wiped or added than it tolerates.
 func (s *step) contradiction(text string) {
 	if s.conflict == "" {
-		s.conflict = text + ": more servers were wiped or added than the quorum tolerates; this server stops; " +
-			"find out which servers belong to the cluster, power off the others, and run systemctl restart muster on those that stay"
+		s.conflict = text + ": more servers were wiped or added than the quorum tolerates, so this server has stopped; " +
+			"identify the servers that belong to the cluster, power off the others, and run systemctl restart muster on the remaining servers"
 		s.check = true
 	}
 }
@@ -167,7 +167,7 @@ func (s *step) learnSealed(from Sender, m Message) {
 		}
 		return
 	case s.state.IsSealed() && m.Sealed.Epoch <= known.Epoch:
-		s.contradiction(fmt.Sprintf("%s says that epoch %d is sealed with CA %s, this server knows epoch %d with CA %s",
+		s.contradiction(fmt.Sprintf("%s reports that epoch %d is sealed with CA %s, but this server recorded epoch %d with CA %s",
 			m.Name, m.Sealed.Epoch, m.Sealed.CAHash, known.Epoch, known.CAHash))
 		return
 	case s.state.IsSealed() && s.state.known() > 0:
@@ -176,7 +176,7 @@ func (s *step) learnSealed(from Sender, m Message) {
 		s.settleSealed(m.Sealed)
 		return
 	case pinned && s.state.GoDecided() && m.Sealed.Epoch <= epoch:
-		s.contradiction(fmt.Sprintf("%s says that epoch %d is sealed with CA %s, but epoch %d was decreed with CA %s",
+		s.contradiction(fmt.Sprintf("%s reports that epoch %d is sealed with CA %s, but the decree for epoch %d has CA %s",
 			m.Name, m.Sealed.Epoch, m.Sealed.CAHash, epoch, l.CAHash))
 		return
 	}
@@ -259,7 +259,7 @@ func (s *step) vote(from Sender, m Message) {
 	}
 	if s.state.GoDecided() {
 		if why := s.refuseToSupersede(m.LoseCluster); why != "" {
-			s.note("refused to supersede the holder of GO, as " + m.Name + " asked: " + why)
+			s.note("refused a request from " + m.Name + " to supersede the GO holder: " + why)
 			s.send(from.Inst, Message{Kind: MsgTell, Refusal: why})
 			return
 		}

@@ -135,10 +135,10 @@ func (m RestoreMessage) Next(replies []RestoreReply, needed []string) (RestoreMe
 		}
 	}
 	if len(votes) < m.Quorum() {
-		return m, fmt.Errorf("%d of %d founding servers agree, and %d are needed", len(votes), m.Founders, m.Quorum())
+		return m, fmt.Errorf("%d of %d founding servers agreed (%d required)", len(votes), m.Founders, m.Quorum())
 	}
 	if !m.Keeps() && slices.ContainsFunc(needed, func(inst string) bool { return !agreed[inst] }) {
-		return m, errors.New("a server that must agree does not")
+		return m, errors.New("a required server did not agree")
 	}
 	switch m.Kind {
 	case MsgPrepare:
@@ -156,7 +156,7 @@ func (m RestoreMessage) Next(replies []RestoreReply, needed []string) (RestoreMe
 // order completes a restore: weeks may have passed.
 func (m RestoreMessage) propose(earlier Life, binds bool) (RestoreMessage, error) {
 	if binds && m.Keeps() && earlier.Number != m.Slot.Life {
-		return m, fmt.Errorf("the restore that %s ordered may have been decided: power that server on, or run bootstrap restore", earlier.Name)
+		return m, fmt.Errorf("the restore requested by %s may already have been approved: power on that server, or run bootstrap restore", earlier.Name)
 	}
 	if binds {
 		m.Value = earlier

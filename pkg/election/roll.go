@@ -62,8 +62,8 @@ func (c *Core) callRoll(seen []Peer) roll {
 		case p.Inst != self.Inst:
 			r.peers = append(r.peers, p)
 		case p.Address.IsValid() && p.Address != self.Address:
-			r.clone = fmt.Sprintf("this server's instance %s also answers at %s: two servers run from copies of one disk, and both "+
-				"stop; power one off, remove /var/lib/muster on it and boot it again: the other then continues automatically; if it never boots again, run systemctl restart muster on the other", p.Inst, p.Address)
+			r.clone = fmt.Sprintf("this server's instance %s is also running at %s: two servers booted from copies of the same disk, and both have "+
+				"stopped; power off one, remove /var/lib/muster on it and boot it again, and the other will continue automatically; if you do not boot it again, run systemctl restart muster on the other", p.Inst, p.Address)
 		}
 	}
 	slices.SortFunc(r.peers, func(a, b Peer) int {

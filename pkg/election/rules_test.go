@@ -30,7 +30,7 @@ func TestReconfigured(t *testing.T) {
 	w.step(w.servers[0], Fitness{LeaderFit: true, GoFit: true})
 	w.run(time.Minute)
 	w.wantPhases("go go go go")
-	if diff := cmp.Diff([]string{"cp3 has expect: 10, this server has 4: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"},
+	if diff := cmp.Diff([]string{"cp3 has expect: 10, but this server has 4: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"},
 		w.servers[0].core.Problems()); diff != "" {
 		t.Error(diff)
 	}
@@ -38,11 +38,11 @@ func TestReconfigured(t *testing.T) {
 	w.run(time.Minute)
 	w.wantPhases("sealed sealed sealed sealed")
 	if diff := cmp.Diff([]string{
-		"cp0 has expect: 4, this server has 10: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs",
-		"the user-data's expect, quorum or electors differ from those the cluster was formed with; it is sealed, so they are ignored",
+		"cp0 has expect: 4, but this server has 10: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs",
+		"expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed",
 	}, late.core.Problems()); diff != "" {
 		t.Log(diff) // the wording of strangers depends on who wrote last; the second must be there
-		if !strings.Contains(strings.Join(late.core.Problems(), "\n"), "it is sealed, so they are ignored") {
+		if !strings.Contains(strings.Join(late.core.Problems(), "\n"), "they are ignored because the cluster is sealed") {
 			t.Error("the ignored difference is not said")
 		}
 	}
@@ -58,7 +58,7 @@ func TestOtherConfigNeverCounts(t *testing.T) {
 	w.meet(w.servers[0], w.servers[2])
 	w.run(time.Hour)
 	w.wantPhases("forming off forming")
-	if got := w.servers[2].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "cp0 has expect: 2, this server has 10") {
+	if got := w.servers[2].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "cp0 has expect: 2, but this server has 10") {
 		t.Errorf("Problems = %q", got)
 	}
 }
@@ -73,12 +73,12 @@ func TestSurplus(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(time.Hour)
 	w.wantPhases("forming forming forming forming forming forming")
-	want := "6 servers share this user-data, which expects 3: cp0, cp1, cp2, cp3, cp4, cp5; with more than 5 nobody votes: " +
-		"power off those that do not belong, or list the voters in spec.servers.electors"
+	want := "6 servers share this user-data, which expects 3: cp0, cp1, cp2, cp3, cp4, cp5; voting is suspended with more than 5 servers: " +
+		"power off the surplus servers, or list the voters in spec.servers.electors"
 	if diff := cmp.Diff([]string{want}, w.servers[4].core.Problems()); diff != "" {
 		t.Error(diff)
 	}
-	if got := w.servers[4].core.Explain(); got != "this server does not vote: "+want {
+	if got := w.servers[4].core.Explain(); got != "this server cannot vote: "+want {
 		t.Errorf("Explain = %q", got)
 	}
 	w.servers[5].up = false
@@ -103,7 +103,7 @@ func TestElectors(t *testing.T) {
 	w.meet(w.servers[0], w.servers[7], w.servers[1])
 	w.run(time.Minute)
 	w.wantPhases("forming forming off off off off off forming")
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "not in spec.servers.electors and waits for those that are: 3 of 3 votes needed, 1 here, missing: hardware hw02, hardware hw03 (here: cp1);") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "not in spec.servers.electors and is waiting for the electors: 3 of 3 votes needed, 1 present, missing: hardware hw02, hardware hw03 (present: cp1);") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.bootAll()
@@ -126,7 +126,7 @@ func TestDoubledHardware(t *testing.T) {
 	if d := w.servers[0].core.Decree(); d.Votes != 2 {
 		t.Errorf("%d votes, expected 2", d.Votes)
 	}
-	if got := w.servers[3].core.Explain(); !strings.HasPrefix(got, "this server does not vote: two running instances have the hardware ID hw02") {
+	if got := w.servers[3].core.Explain(); !strings.HasPrefix(got, "this server cannot vote: two running instances have the hardware ID hw02") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -145,7 +145,7 @@ func TestTwin(t *testing.T) {
 	if s.core.Decree().GoConfirmed {
 		t.Error("GO stands though a copy of this disk runs elsewhere")
 	}
-	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "also answers at 10.0.0.2") {
+	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "is also running at 10.0.0.2") {
 		t.Errorf("Problems = %q", got)
 	}
 }
@@ -161,7 +161,7 @@ func TestEvidence(t *testing.T) {
 	w.step(s, Start{Boot: "b"})
 	w.run(time.Hour)
 	w.wantPhases("forming")
-	if got := s.core.Explain(); !strings.Contains(got, "there is no decree on this disk, but there is etcd data in /var/lib/etcd: this server does not vote") {
+	if got := s.core.Explain(); !strings.Contains(got, "no decree found on this disk, but there is etcd data in /var/lib/etcd: this server cannot vote") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -178,7 +178,7 @@ func TestForeign(t *testing.T) {
 	if diff := cmp.Diff(before, s.disk, addresses); diff != "" {
 		t.Errorf("the state was written: %s", diff)
 	}
-	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "nothing is changed; to use it in this cluster") {
+	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "no changes were made; to use this server in this cluster") {
 		t.Errorf("Problems = %q", got)
 	}
 }
@@ -194,7 +194,7 @@ func TestWipedMeetsSealed(t *testing.T) {
 	w.meet(w.servers[0], w.servers[1], s)
 	w.run(time.Hour)
 	w.wantPhases("sealed sealed sealed sealed forming")
-	if got := s.core.Explain(); !strings.Contains(got, "joins once 3 servers confirm the cluster, 2 have so far") {
+	if got := s.core.Explain(); !strings.Contains(got, "will join once 3 servers confirm the cluster (2 so far)") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.meet(w.servers...)
@@ -217,7 +217,7 @@ func TestSealedMustMatch(t *testing.T) {
 	m.Sealed = Sealed{CAHash: "sha256:other"}
 	w.step(s, Received{From: Sender{Inst: w.servers[0].disk.Inst, HW: "hw00"}, Message: m})
 	w.wantPhases("go go")
-	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "is sealed with CA sha256:other, but epoch 0 was decreed with CA sha256:ca-inst001") {
+	if got := s.core.Problems(); len(got) != 1 || !strings.Contains(got[0], "is sealed with CA sha256:other, but the decree for epoch 0 has CA sha256:ca-inst001") {
 		t.Errorf("Problems = %q", got)
 	}
 }
@@ -228,7 +228,7 @@ func TestInitDoneNeedsGo(t *testing.T) {
 	w.step(w.servers[1], InitDone{Endpoint: "e:6443"})
 	w.quiet()
 	w.wantPhases("go go")
-	if diff := cmp.Diff([]string{"kubeadm init is reported done, but this server does not hold GO: not sealed"}, w.servers[1].notes); diff != "" {
+	if diff := cmp.Diff([]string{"not sealing the cluster: kubeadm init was reported as complete, but this server does not hold GO"}, w.servers[1].notes); diff != "" {
 		t.Error(diff)
 	}
 }

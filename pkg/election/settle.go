@@ -62,10 +62,10 @@ func union(before, now []string) []string {
 
 func clonedText(was, is Hardware) string {
 	if was.HW == is.HW {
-		return fmt.Sprintf("the state on this disk was made on a server with the same hardware ID %s and other network cards (%s, here %s): "+
-			"a disk cloned to a board with the same UUID, or all cards were replaced; this server takes part as a new instance",
+		return fmt.Sprintf("the state on this disk was created on a server with the same hardware ID %s but different network cards (%s, now %s): "+
+			"the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance",
 			is.HW, strings.Join(was.MACs, " "), strings.Join(is.MACs, " "))
 	}
-	return fmt.Sprintf("the state on this disk was made on hardware %s, this is %s: a cloned or moved disk, or spec.identity.source was changed; "+
-		"this server takes part as a new instance", was.HW, is.HW)
+	return fmt.Sprintf("the state on this disk was created on hardware %s, but this server is %s: the disk was cloned or moved, or spec.identity.source was changed; "+
+		"this server continues as a new instance", was.HW, is.HW)
 }

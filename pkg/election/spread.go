@@ -11,7 +11,7 @@ func (s *step) seal(e InitDone) {
 		return
 	}
 	if !s.state.HoldsGo() {
-		s.note("kubeadm init is reported done, but this server does not hold GO: not sealed")
+		s.note("not sealing the cluster: kubeadm init was reported as complete, but this server does not hold GO")
 		return
 	}
 	l, epoch, _ := s.state.Leader()
@@ -23,7 +23,7 @@ func (s *step) seal(e InitDone) {
 // plane's agent repeats it, so that nobody misses it.
 func (s *step) close() {
 	if !s.state.IsSealed() {
-		s.note("a second etcd member is reported to vote, but the cluster is not sealed: ignored")
+		s.note("ignoring a report of a second voting etcd member: the cluster is not sealed")
 		return
 	}
 	if !s.state.Sealed.Closed {

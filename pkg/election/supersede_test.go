@@ -85,7 +85,7 @@ func (w *world) comeBack(t *testing.T) {
 	if diff := cmp.Diff([]string{"sha256:ca-inst001"}, old.disk.VoidCAs()); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server held GO and was superseded by an operator's order: cp2 leads epoch 1 now; what it created is invalid and stays down;") {
+	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server held GO and was superseded by an operator: cp2 is now the leader of epoch 1; its control plane is invalid and will not be started;") {
 		t.Errorf("an act there: %v", err)
 	}
 }
@@ -98,8 +98,8 @@ func TestSupersedeRefused(t *testing.T) {
 		act  Supersede
 		want string
 	}{
-		{"another epoch", Supersede{Epoch: 1, Dead: "hw00"}, "epoch 1 is not the current one: GO of epoch 0 belongs to cp0 (hardware hw00)"},
-		{"another server", Supersede{Dead: "hw02"}, "hardware hw02 does not hold GO of epoch 0: cp0 does, its hardware ID is hw00"},
+		{"another epoch", Supersede{Epoch: 1, Dead: "hw00"}, "epoch 1 is not the current epoch: GO for epoch 0 is held by cp0 (hardware hw00)"},
+		{"another server", Supersede{Dead: "hw02"}, "hardware hw02 does not hold GO for epoch 0: it is held by cp0 (hardware ID hw00)"},
 	} {
 		if got := refusal(w.servers[1], c.act); got != c.want {
 			t.Errorf("%s: %q, expected %q", c.name, got, c.want)
@@ -107,11 +107,11 @@ func TestSupersedeRefused(t *testing.T) {
 	}
 	act := Supersede{Dead: "hw00"}
 	w.bootUp(w.servers[0])
-	if got := refusal(w.servers[0], act); got != "this server itself holds GO, and cannot declare itself dead" {
+	if got := refusal(w.servers[0], act); got != "this server holds GO and cannot supersede itself" {
 		t.Errorf("at the holder: %q", got)
 	}
 	w.meet(w.servers...)
-	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "cp0 is still visible to cp1, so it is not dead") {
+	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "cp0 is still reachable from cp1; power it off") {
 		t.Errorf("in sight: %q", got)
 	}
 	w.run(time.Minute)
@@ -119,12 +119,12 @@ func TestSupersedeRefused(t *testing.T) {
 	w.run(time.Minute)
 	w.servers[0].up = false
 	w.meet(w.servers[1:]...)
-	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "epoch 0 is sealed: its cluster exists (CA sha256:ca-inst001)") {
+	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "epoch 0 is sealed and its cluster exists (CA sha256:ca-inst001)") {
 		t.Errorf("sealed: %q", got)
 	}
 	act.LoseCluster = true
 	order, err := w.servers[1].core.Preview(act)
-	if err != nil || len(order.Risks) != 2 || !strings.Contains(order.Risks[0], "it would run the old cluster") || !strings.Contains(order.Risks[1], "everything in it is lost") {
+	if err != nil || len(order.Risks) != 2 || !strings.Contains(order.Risks[0], "it would run the old cluster") || !strings.Contains(order.Risks[1], "all of its data will be lost") {
 		t.Errorf("sealed, with the cluster given up: %+v, %v", order, err)
 	}
 	// Sealed, a server goes on under other numbers; they must not count this vote.
@@ -136,7 +136,7 @@ func TestSupersedeRefused(t *testing.T) {
 	}
 	w.step(w.servers[2], Closed{})
 	w.quiet()
-	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "too late: a second etcd member votes") {
+	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "too late to supersede: etcd already has a second voting member") {
 		t.Errorf("closed: %q", got)
 	}
 }
@@ -151,7 +151,7 @@ func TestSupersedeAfterReinstall(t *testing.T) {
 	w.run(time.Minute)
 	w.wantPhases("go go go")
 	act := Supersede{Dead: "hw00"}
-	if got := refusal(w.servers[0], act); got != "this server was reinstalled on the hardware that holds GO, which has no vote here; run the command on one of: cp1, cp2" {
+	if got := refusal(w.servers[0], act); got != "this server was reinstalled on the hardware that holds GO and cannot take part in this vote; run the command on one of: cp1, cp2" {
 		t.Errorf("%q", got)
 	}
 	w.step(w.servers[2], act)
@@ -174,8 +174,8 @@ func TestOrdersToServersWithoutVote(t *testing.T) {
 	w.bootAll()
 	w.meet(w.servers[1:]...)
 	for i, want := range []string{
-		"this server does not vote: it is not in spec.servers.electors",
-		"this server does not vote: two running instances have the hardware ID hw01",
+		"this server cannot vote: it is not in spec.servers.electors",
+		"this server cannot vote: two running instances have the hardware ID hw01",
 	} {
 		if got := refusal(w.servers[i], Lower{}); !strings.HasPrefix(got, want) {
 			t.Errorf("%q, expected %q", got, want)
@@ -187,7 +187,7 @@ func TestOrdersToServersWithoutVote(t *testing.T) {
 func TestSupersedeForming(t *testing.T) {
 	w := newWorld(t, 3, cluster.QuorumSafe)
 	w.bootUp(w.servers[0])
-	if got := refusal(w.servers[0], Supersede{Dead: "hw01"}); !strings.HasPrefix(got, "GO of epoch 0 is not decided") {
+	if got := refusal(w.servers[0], Supersede{Dead: "hw01"}); !strings.HasPrefix(got, "GO has not been granted in epoch 0") {
 		t.Errorf("%q", got)
 	}
 }
@@ -203,7 +203,7 @@ func TestSupersedeSealed(t *testing.T) {
 	w.meet(w.servers[1:3]...)
 	w.step(w.servers[1], Supersede{Dead: "hw00", LoseCluster: true})
 	w.run(time.Minute)
-	if got := w.servers[1].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "superseding cp0: 3 of 4 votes needed, 2 here (cp1, cp2)") {
+	if got := w.servers[1].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "superseding cp0: 3 of 4 votes needed, 2 present (cp1, cp2)") {
 		t.Errorf("Problems = %q", got)
 	}
 	w.bootUp(w.servers[3])
@@ -235,7 +235,7 @@ func TestElectorKeepsWhomItSees(t *testing.T) {
 	if d := w.servers[1].core.Decree(); d.Epoch != 0 {
 		t.Fatalf("epoch %d", d.Epoch)
 	}
-	if got := w.servers[1].core.Explain(); !strings.Contains(got, "cp2 refuses: cp0 is still visible to cp2, so it is not dead") {
+	if got := w.servers[1].core.Explain(); !strings.Contains(got, "cp2 refused: cp0 is still reachable from cp2; power it off") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.servers[0].up = false
@@ -275,7 +275,7 @@ func TestChallengedGoStaysDown(t *testing.T) {
 	if d := w.servers[0].core.Decree(); d.GoConfirmed {
 		t.Fatal("GO stands")
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "an operator has started to supersede it on cp1: it stays down") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "an operator has started to supersede it on cp1, so its control plane stays stopped") {
 		t.Errorf("Explain = %q", got)
 	}
 }
@@ -300,7 +300,7 @@ func TestClaimOfAVoidCluster(t *testing.T) {
 	if b := late.core.exclusion(); b != mayVote || late.core.Decree().Epoch != 1 {
 		t.Errorf("bar %d, epoch %d: %s", b, late.core.Decree().Epoch, late.core.Explain())
 	}
-	if got := refusal(late, Approve{CAHash: void}); !strings.HasPrefix(got, "no visible server reports an existing cluster") {
+	if got := refusal(late, Approve{CAHash: void}); !strings.HasPrefix(got, "nothing to approve: no reachable server reports an existing cluster") {
 		t.Errorf("%q", got)
 	}
 }

@@ -44,13 +44,13 @@ type Value struct {
 func (v Value) fits(slot int) error {
 	switch {
 	case slot%2 == 0 && v.Kind != Lead:
-		return fmt.Errorf("slot %d of the fence holds %q, expected %s", slot, v.Kind, Lead)
+		return fmt.Errorf("fence slot %d contains %q, expected %s", slot, v.Kind, Lead)
 	case slot%2 == 1 && v.Kind != Go && v.Kind != Abdicate:
-		return fmt.Errorf("slot %d of the fence holds %q, expected %s or %s", slot, v.Kind, Go, Abdicate)
+		return fmt.Errorf("fence slot %d contains %q, expected %s or %s", slot, v.Kind, Go, Abdicate)
 	case v.Kind != Lead && (v.Leader != (Leader{}) || v.Supersedes != ""):
-		return fmt.Errorf("slot %d of the fence: %s carries a leader, expected none", slot, v.Kind)
+		return fmt.Errorf("fence slot %d: %s must not have a leader", slot, v.Kind)
 	case len(v.Supersedes) > maxField || v.Supersedes != "" && v.Supersedes == v.Leader.HW:
-		return fmt.Errorf("slot %d of the fence: hardware %.40q supersedes itself", slot, v.Supersedes)
+		return fmt.Errorf("fence slot %d: hardware %.40q supersedes itself", slot, v.Supersedes)
 	case v.Kind == Lead:
 		return v.Leader.check()
 	}

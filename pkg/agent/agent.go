@@ -168,7 +168,7 @@ var ErrNotReady = errors.New("not ready")
 
 // ErrSurplus says that the cluster has all the servers that it expects: one more
 // waits for an approval, and asks again meanwhile.
-var ErrSurplus = fmt.Errorf("one server more than expected: %w", ErrNotReady)
+var ErrSurplus = fmt.Errorf("surplus server: %w", ErrNotReady)
 
 // ErrRefused says that the server asked will not do it for this caller.
 var ErrRefused = errors.New("refused")

@@ -32,7 +32,7 @@ func (e *Endorsement) Hash() string {
 }
 
 // ErrUnapproved says that the door is closed, and the caller has no way in.
-var ErrUnapproved = errors.New("this server waits for approval")
+var ErrUnapproved = errors.New("this server is waiting for approval")
 
 // KeysRequest is how a member keeps up with what members trust.
 type KeysRequest struct {

@@ -46,7 +46,7 @@ func newAdmission(c Config) (*admission, error) {
 		err = json.Unmarshal(data, &a.known)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the control planes that may connect: %w", err)
+		return nil, fmt.Errorf("read the list of allowed control planes: %w", err)
 	}
 	return a, nil
 }
@@ -80,7 +80,7 @@ func (a *admission) check(cs tls.ConnectionState) error {
 	if ask != nil {
 		rows, err := ask() // it may have got its role a moment ago
 		if err != nil {
-			return fmt.Errorf("instance %s is not known here as a control plane: %w", inst, err)
+			return fmt.Errorf("instance %s is not a known control plane: %w", inst, err)
 		}
 		a.learn(rows)
 		a.mu.Lock()
@@ -88,7 +88,7 @@ func (a *admission) check(cs tls.ConnectionState) error {
 		a.mu.Unlock()
 	}
 	if !ok {
-		return fmt.Errorf("instance %s is no control plane; only those connect to the directory", inst)
+		return fmt.Errorf("instance %s is not a control plane; only control planes can connect to the directory", inst)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (a *admission) learn(rows []row) {
 	}
 	a.known = known
 	if err := writeAdmitted(a.file, known); err != nil {
-		a.warn("the list of control planes is not on disk; it matters only if all of them start at once", err)
+		a.warn("cannot save the list of control planes; it is only needed if all control planes start at the same time", err)
 	}
 }
 

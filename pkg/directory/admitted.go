@@ -81,7 +81,7 @@ AND NOT EXISTS (SELECT 1 FROM admission WHERE inst = ?4 AND way = 'invitation')`
 func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit int) error {
 	ahead := a.By == member.ByApproval && a.Inst == ""
 	if !member.IsFingerprint(a.Fingerprint) || !ahead && (!validHex(a.Inst, 32) || !validHex(a.HW, 32) || !validHash(key) || member.Fingerprint(key) != a.Fingerprint) {
-		return fmt.Errorf("%w: fingerprint %q, instance %q, hardware id %q and key %q are not those of one server", ErrInvalid, a.Fingerprint, a.Inst, a.HW, key)
+		return fmt.Errorf("%w: fingerprint %q, instance %q, hardware ID %q and key %q do not identify one server", ErrInvalid, a.Fingerprint, a.Inst, a.HW, key)
 	}
 	return retry(ctx, "admit "+a.Fingerprint, func(ctx context.Context) error {
 		if err := s.notUnknown(ctx, a.Inst, a.HW); err != nil { // and whether the database is the decree's
@@ -97,7 +97,7 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 			return err
 		}
 		if n, err := result.RowsAffected(); err != nil || n == 0 && !ahead {
-			return errors.Join(err, fmt.Errorf("%w: another server was faster, or instance %s was removed or has another key", ErrNotAdmitted, a.Inst))
+			return errors.Join(err, fmt.Errorf("%w: another server used the admission first, or instance %s was removed or has a different key", ErrNotAdmitted, a.Inst))
 		}
 		if !a.Until.IsZero() {
 			if _, err := tx.ExecContext(ctx, termStatement, s.args(a.Fingerprint, string(a.By), a.Until.Unix(), a.Inviter)...); err != nil {
@@ -136,7 +136,7 @@ FROM admission LEFT JOIN admission_term USING (fingerprint, way), meta WHERE `+i
 // RecordTPM remembers the first endorsement key that a member names, and no other.
 func (s *store) RecordTPM(ctx context.Context, inst, key string) error {
 	if !validHash(key) {
-		return fmt.Errorf("%w: endorsement key %q is not sha256: and 64 hex digits", ErrInvalid, key)
+		return fmt.Errorf("%w: endorsement key %q must be sha256: followed by 64 hex digits", ErrInvalid, key)
 	}
 	return retry(ctx, "record the TPM of "+inst, func(ctx context.Context) error {
 		_, err := s.find(ctx, inst)

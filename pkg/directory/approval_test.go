@@ -35,7 +35,7 @@ func TestSurplus(t *testing.T) {
 	claims(of(4), member.NoRole, ErrSurplus) // the place of GO's holder is kept
 	claims(of(1), member.ControlPlane, nil)
 	_, err := ask.ClaimRole(deadline(t), of(4))
-	for _, part := range []string{"expects 3 servers and has 3 (server01, server02, server03)", "(server04, hardware " + inst(1004) + ")", "bootstrap approve " + inst(1004)} {
+	for _, part := range []string{"expects 3 servers and already has 3 (server01, server02, server03)", "to admit server04 (hardware " + inst(1004) + ")", "bootstrap approve " + inst(1004)} {
 		if !strings.Contains(fmt.Sprint(err), part) {
 			t.Errorf("the surplus is told %v, want %q", err, part)
 		}

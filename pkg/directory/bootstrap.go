@@ -59,18 +59,18 @@ func Bootstrap(ctx context.Context, right Right, c Config) error {
 	}
 	for _, path := range []string{c.Dir, madeFile(c.Dir)} {
 		if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w: %s exists, so this server made the directory before; a second one beside it would be false", ErrRefused, path)
+			return fmt.Errorf("%w: %s exists, so this server has already created the directory and must not create a second one", ErrRefused, path)
 		}
 	}
 	staged := stagedDir(c.Dir)
 	if err := os.RemoveAll(staged); err != nil {
-		return fmt.Errorf("remove what an interrupted start left: %w", err)
+		return fmt.Errorf("clean up after an interrupted start: %w", err)
 	}
 	if err := os.Mkdir(staged, 0o700); err != nil {
-		return fmt.Errorf("make the directory's files: %w", err)
+		return fmt.Errorf("create the directory's files: %w", err)
 	}
 	if err := makeDatabase(ctx, right, c, staged); err != nil {
-		return fmt.Errorf("make the directory in %s: %w", staged, err)
+		return fmt.Errorf("create the directory in %s: %w", staged, err)
 	}
 	self := client.NodeInfo{ID: dqlite.BootstrapID, Address: c.Address.String(), Role: client.Voter}
 	if err := writeYAML(filepath.Join(staged, infoFile), self); err != nil {
@@ -92,7 +92,7 @@ func publish(dir string) error {
 		return err
 	}
 	if err := os.Rename(stagedDir(dir), dir); err != nil {
-		return fmt.Errorf("put the new directory in its place: %w", err)
+		return fmt.Errorf("move the new directory into place: %w", err)
 	}
 	return syncDir(filepath.Dir(dir))
 }

@@ -154,8 +154,8 @@ func (c *Client) call(ctx context.Context, path string, request, reply any) erro
 	return c.callFor(ctx, clientTimeout, path, request, reply)
 }
 
-func (c *Client) callFor(ctx context.Context, patience time.Duration, path string, request, reply any) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+func (c *Client) callFor(ctx context.Context, timeout time.Duration, path string, request, reply any) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return c.ipc.Post(ctx, path, request, reply)
 }

@@ -60,7 +60,7 @@ func addresses(ctx context.Context, list []string) (client.NodeStore, error) {
 	}
 	store := client.NewInmemNodeStore()
 	if err := store.Set(ctx, nodes); err != nil {
-		return nil, fmt.Errorf("keep node addresses: %w", err)
+		return nil, fmt.Errorf("store node addresses: %w", err)
 	}
 	return store, nil
 }
@@ -72,7 +72,7 @@ func openDB(store client.NodeStore, dial client.DialFunc, log *slog.Logger) (*sq
 	d, err := driver.New(store, driver.WithDialFunc(dial), driver.WithLogFunc(logFunc(log)),
 		driver.WithConnectionTimeout(operationTimeout), driver.WithAttemptTimeout(attemptTimeout))
 	if err != nil {
-		return nil, fmt.Errorf("make the database driver: %w", err)
+		return nil, fmt.Errorf("create the database driver: %w", err)
 	}
 	connector, err := d.OpenConnector(database)
 	if err != nil {
@@ -105,7 +105,7 @@ func retry(ctx context.Context, what string, op func(context.Context) error) err
 				return fmt.Errorf("%s: %w", what, context.Canceled)
 			}
 			// Not wrapped: the last error is no second kind of this one.
-			return fmt.Errorf("%s: %w: no answer within %s, last: %v; a majority of the control planes that hold it must be up",
+			return fmt.Errorf("%s: %w: timed out after %s, last error: %v; a majority of the directory's control planes must be running",
 				what, ErrUnavailable, operationTimeout, err) //nolint:errorlint // see above
 		case <-timer.C:
 		}
@@ -137,7 +137,7 @@ func transient(err error) bool {
 func explain(err error) error {
 	var failed driver.Error
 	if errors.As(err, &failed) && strings.Contains(failed.Message, "no such table") {
-		return fmt.Errorf("%w: it has no tables (%w)", ErrFalse, err)
+		return fmt.Errorf("%w: the database has no tables (%w)", ErrFalse, err)
 	}
 	return err
 }

@@ -35,38 +35,38 @@ import (
 var (
 	// ErrRefused: this server may not run the directory as it was told to; a
 	// restart cannot help.
-	ErrRefused = errors.New("the directory may not start")
+	ErrRefused = errors.New("the directory is not allowed to start")
 	// ErrFalse: the database that answers belongs to another cluster CA or epoch
 	// than the decree names.
-	ErrFalse = errors.New("the directory is not the one of the decree")
+	ErrFalse = errors.New("the directory does not match the decree")
 	// ErrUnavailable: no leader of the directory answered in time. A retry makes
 	// sense.
-	ErrUnavailable = ipc.OfKind(errors.New("the directory does not answer"), agent.ErrNotReady)
+	ErrUnavailable = ipc.OfKind(errors.New("the directory is not responding"), agent.ErrNotReady)
 	// ErrNameTaken: another instance has a row with this node name.
-	ErrNameTaken = errors.New("the node name is taken")
+	ErrNameTaken = errors.New("the node name is already in use")
 	// ErrFirstTaken: another instance has the first control plane's place.
-	ErrFirstTaken = errors.New("the first place is taken")
+	ErrFirstTaken = errors.New("the first control plane is already registered")
 	// ErrUnknownMember: the instance has no row; it must claim a role first.
 	ErrUnknownMember = ipc.OfKind(errors.New("the instance is not a member"), agent.ErrRefused)
 	// ErrNotControlPlane: only control planes take turns to join.
 	ErrNotControlPlane = errors.New("the instance is not a control plane")
 	// ErrLockLost: somebody else holds the join lock, or its token moved on.
-	ErrLockLost = errors.New("the join lock is lost")
+	ErrLockLost = errors.New("the join lock was lost")
 	// ErrKeyTaken: the instance is bound to another key.
-	ErrKeyTaken = ipc.OfKind(errors.New("the instance enrolled with another key"), agent.ErrRefused)
+	ErrKeyTaken = ipc.OfKind(errors.New("the instance enrolled with a different key"), agent.ErrRefused)
 	// ErrRevoked: the instance was removed from the cluster, for ever.
 	ErrRevoked = ipc.OfKind(errors.New("the instance was removed from this cluster"), agent.ErrRefused)
 	// ErrSurplus: the cluster has all the servers that it expects, and nobody
 	// approved one more of this hardware.
-	ErrSurplus = ipc.OfKind(errors.New("one server more than expected"), agent.ErrSurplus)
+	ErrSurplus = ipc.OfKind(errors.New("surplus server"), agent.ErrSurplus)
 	// ErrNotAdmitted: the admission was not written.
 	ErrNotAdmitted = ipc.OfKind(errors.New("the server is not admitted"), agent.ErrRefused)
 	// ErrMustStay: the member must not be removed as things stand.
-	ErrMustStay = ipc.OfKind(errors.New("the member must stay"), agent.ErrRefused)
+	ErrMustStay = ipc.OfKind(errors.New("the member cannot be removed"), agent.ErrRefused)
 	// ErrStale: the spec has another revision than was expected.
-	ErrStale = ipc.OfKind(errors.New("somebody else changed the spec meanwhile"), agent.ErrRefused)
+	ErrStale = ipc.OfKind(errors.New("the spec was modified concurrently"), agent.ErrRefused)
 	// ErrInvalid: the request itself is wrong.
-	ErrInvalid = errors.New("the request is invalid")
+	ErrInvalid = errors.New("invalid request")
 )
 
 // Config is what Run needs.
@@ -140,12 +140,12 @@ func (c Config) validate() error {
 	check(filepath.IsAbs(c.Dir), fmt.Sprintf("directory %q is not an absolute path", c.Dir))
 	check(c.Address.IsValid() && !c.Address.Addr().IsUnspecified() && c.Address.Port() != 0,
 		fmt.Sprintf("address %q is not a private address with a port", c.Address))
-	check(validHash(c.CAHash), fmt.Sprintf("CA hash %q is not sha256: and 64 hex digits", c.CAHash))
+	check(validHash(c.CAHash), fmt.Sprintf("CA hash %q must be sha256: followed by 64 hex digits", c.CAHash))
 	check(asksForCertificates(c.Listen),
-		"the listening TLS configuration does not ask for client certificates")
+		"the listening TLS configuration does not require client certificates")
 	check(c.Dial != nil && c.Dial.ClientCAs == nil, "the dialling TLS configuration is missing or has client CAs")
-	check(validHex(c.Inst, 32) && c.PeerInst != nil, fmt.Sprintf("instance %q is not 32 hex digits, or nobody reads the peers'", c.Inst))
-	check(c.Socket != "", "the socket's path is empty")
+	check(validHex(c.Inst, 32) && c.PeerInst != nil, fmt.Sprintf("instance %q is not 32 hex digits, or PeerInst is not set", c.Inst))
+	check(c.Socket != "", "the socket path is empty")
 	check(c.Log != nil, "the logger is missing")
 	if len(wrong) > 0 {
 		return fmt.Errorf("%w: %s", ErrRefused, strings.Join(wrong, "; "))

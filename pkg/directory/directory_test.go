@@ -238,21 +238,21 @@ func TestClaimsThatAreRefused(t *testing.T) {
 		text  string
 	}{
 		{"a name twice", change(func(c *member.Claim) { c.Name = first.Name }), ErrNameTaken, "two servers have the same hostname"},
-		{"reinstalled", change(func(c *member.Claim) { c.Name, c.HW = first.Name, first.HW }), ErrNameTaken, "installed anew"},
+		{"reinstalled", change(func(c *member.Claim) { c.Name, c.HW = first.Name, first.HW }), ErrNameTaken, "was reinstalled"},
 		{"a second first", change(func(c *member.Claim) { c.First = true }), ErrFirstTaken, `"server01"`},
 		{"renamed", change(func(c *member.Claim) { c.Inst = first.Inst }), ErrInvalid, `registered as "server01"`},
-		{"no address", change(func(c *member.Claim) { c.Address = netip.Addr{} }), ErrInvalid, "not an address"},
+		{"no address", change(func(c *member.Claim) { c.Address = netip.Addr{} }), ErrInvalid, "not a valid server address"},
 		{"no instance", change(func(c *member.Claim) { c.Inst = "cp2" }), ErrInvalid, "32 lower-case hex digits"},
 		{"all nodes", change(func(c *member.Claim) { c.Name = "." }), ErrInvalid, `"." cannot be a node name`},
 		{"a selector", change(func(c *member.Claim) { c.Name = "=w2" }), ErrInvalid, `"=w2" cannot be a node name`},
 		{"a path", change(func(c *member.Claim) { c.Name = "w2/../w3" }), ErrInvalid, "cannot be a node name"},
 		{"capitals", change(func(c *member.Claim) { c.Name = "W2" }), ErrInvalid, "cannot be a node name"},
 		{"no name", change(func(c *member.Claim) { c.Name = "" }), ErrInvalid, "is empty"},
-		{"another's instance", change(func(c *member.Claim) { c.Name = first.Inst }), ErrNameTaken, "is the id of an instance"},
-		{"everybody's address", change(func(c *member.Claim) { c.Address = netip.MustParseAddr("ff02::1") }), ErrInvalid, "not an address"},
-		{"an address in disguise", change(func(c *member.Claim) { c.Address = netip.MustParseAddr("::ffff:10.0.0.1") }), ErrInvalid, "not an address"},
-		{"unknown hardware", change(func(c *member.Claim) { c.HW = member.UnknownHW }), ErrInvalid, "is of no server"},
-		{"the place of a node", change(func(c *member.Claim) { c.Inst = member.UnknownInst(first.Name) }), ErrInvalid, "no server has it"},
+		{"another's instance", change(func(c *member.Claim) { c.Name = first.Inst }), ErrNameTaken, "is an instance ID"},
+		{"everybody's address", change(func(c *member.Claim) { c.Address = netip.MustParseAddr("ff02::1") }), ErrInvalid, "not a valid server address"},
+		{"an address in disguise", change(func(c *member.Claim) { c.Address = netip.MustParseAddr("::ffff:10.0.0.1") }), ErrInvalid, "not a valid server address"},
+		{"unknown hardware", change(func(c *member.Claim) { c.HW = member.UnknownHW }), ErrInvalid, "does not belong to any server"},
+		{"the place of a node", change(func(c *member.Claim) { c.Inst = member.UnknownInst(first.Name) }), ErrInvalid, "cannot be used by a server"},
 		{"no control planes", change(func(c *member.Claim) { c.ControlPlanes = 0 }), ErrInvalid, "at least 1"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -24,7 +24,7 @@ SELECT ?4, ?5, ?6, meta.epoch FROM meta WHERE ` + isTrue + ` AND NOT EXISTS (SEL
 // never changed, so the same call may be repeated after its answer was lost.
 func (s *store) BindKey(ctx context.Context, inst, hw, keyHash string) error {
 	if !validHex(inst, 32) || !validHex(hw, 32) || !validHash(keyHash) {
-		return fmt.Errorf("%w: instance %q and hardware id %q must have 32 hex digits, and key %q must be sha256: and 64 hex digits",
+		return fmt.Errorf("%w: instance %q and hardware ID %q must have 32 hex digits, and key %q must be sha256: followed by 64 hex digits",
 			ErrInvalid, inst, hw, keyHash)
 	}
 	return retry(ctx, "bind the key of "+inst, func(ctx context.Context) error {
@@ -44,7 +44,7 @@ func (s *store) BindKey(ctx context.Context, inst, hw, keyHash string) error {
 		case errors.Is(err, sql.ErrNoRows):
 			return s.notTrue(ctx)
 		case err == nil && bound != keyHash:
-			return fmt.Errorf("%w: instance %s is bound to the key %s, asked for is %s", ErrKeyTaken, inst, bound, keyHash)
+			return fmt.Errorf("%w: instance %s is bound to key %s, but the request has key %s", ErrKeyTaken, inst, bound, keyHash)
 		}
 		return err
 	})
@@ -55,12 +55,12 @@ func (s *store) BindKey(ctx context.Context, inst, hw, keyHash string) error {
 // certificate for it would have that node's place.
 func (s *store) notUnknown(ctx context.Context, inst, hw string) error {
 	if hw == member.UnknownHW {
-		return fmt.Errorf("%w: the hardware id %s is of no server", ErrInvalid, hw)
+		return fmt.Errorf("%w: hardware ID %s does not belong to any server", ErrInvalid, hw)
 	}
 	rows, err := s.rows(ctx)
 	for _, r := range rows {
 		if inst == member.UnknownInst(r.Name) {
-			return fmt.Errorf("%w: the instance %s is a placeholder for the node %s, whose own is unknown; no server has it", ErrInvalid, inst, r.Name)
+			return fmt.Errorf("%w: instance %s is a placeholder for node %s, whose instance is unknown, and cannot be used by a server", ErrInvalid, inst, r.Name)
 		}
 	}
 	return err
@@ -72,7 +72,7 @@ func (s *store) Approve(ctx context.Context, hw string) error {
 	if err := name.CheckHardware(hw); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	return retry(ctx, "approve the hardware "+hw, func(ctx context.Context) error {
+	return retry(ctx, "approve hardware "+hw, func(ctx context.Context) error {
 		n, err := s.write(ctx, `INSERT INTO approval (hw, epoch) SELECT ?4, meta.epoch FROM meta WHERE `+isTrue+` ON CONFLICT DO NOTHING`, hw)
 		if err != nil || n == 1 {
 			return err
@@ -105,6 +105,6 @@ func surplus(rows []row, c member.Claim) error {
 	if more := len(names) - told; more > 0 {
 		names = append(names[:told:told], fmt.Sprintf("and %d more", more))
 	}
-	return fmt.Errorf("%w: this cluster expects %d servers and has %d (%s); this one (%s, hardware %s) is one more: `bootstrap approve %s` on a control plane lets it in, or switch it off",
+	return fmt.Errorf("%w: this cluster expects %d servers and already has %d (%s); to admit %s (hardware %s), run `bootstrap approve %s` on a control plane; otherwise power it off",
 		ErrSurplus, c.Expect, len(hardware), strings.Join(names, ", "), c.Name, c.HW, c.HW)
 }

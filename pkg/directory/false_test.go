@@ -29,7 +29,7 @@ func TestFalseDirectoryIsNotJoined(t *testing.T) {
 			hosts[1].stop(t)
 			test.change(&hosts[1].config)
 			hosts[1].config.Dir = DataDir(filepath.Join(hosts[1].dir, "data"), 9, 9)
-			hosts[1].beginAndSay(t, "which is not joined, runs at "+hosts[0].config.Address.String())
+			hosts[1].beginAndSay(t, "ignoring a directory with a different epoch, generation or cluster CA at "+hosts[0].config.Address.String())
 			hosts[1].stop(t)
 			if nodes, err := hosts[0].client.Nodes(deadline(t)); err != nil || len(nodes) != 2 || nodes[1].Role == "voter" {
 				t.Errorf("nodes of the directory: %v, %v; want the former two and one voter", nodes, err)

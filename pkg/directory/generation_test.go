@@ -103,7 +103,7 @@ func TestNextGeneration(t *testing.T) {
 	hosts[0].run(t)
 
 	// The third comes back as it was: alone with the old generation it never answers.
-	hosts[2].beginAndSay(t, "waiting since")
+	hosts[2].beginAndSay(t, "waiting for a directory leader (")
 	hosts[2].stop(t)
 	hosts[2].next(t, 1, nil)
 	hosts[2].run(t)
@@ -163,7 +163,7 @@ func TestNextGenerationOfOne(t *testing.T) {
 	h.stop(t)
 	remove(t, h.config.Dir, "metadata1", "metadata2")
 	h.begin(t)
-	if err := h.ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "make a new generation") {
+	if err := h.ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "create a new generation") {
 		t.Errorf("the only copy is damaged: %v, want ErrRefused and what comes next", err)
 	}
 	h.next(t, 1, plan.RestoreRecords(before, nil))
@@ -308,13 +308,13 @@ func TestRightOfLease(t *testing.T) {
 	}{
 		{"won", func(*election.State, *plan.Lease) {}, ""},
 		{"another spec", func(s *election.State, _ *plan.Lease) { s.SpecID = "other" }, "reinstall this server"},
-		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "only GO permits"},
+		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "requires GO"},
 		{"another CA", func(_ *election.State, l *plan.Lease) { l.CAHash = "sha256:b" }, "was sealed with"},
 		{"another epoch", func(_ *election.State, l *plan.Lease) { l.Epoch = 1 }, "was sealed with"},
-		{"won by another", func(_ *election.State, l *plan.Lease) { l.Holder = inst(1) }, "only the one that won"},
+		{"won by another", func(_ *election.State, l *plan.Lease) { l.Holder = inst(1) }, "only the Lease holder"},
 		{"made already", func(_ *election.State, l *plan.Lease) { l.Beat = 1 }, "only once"},
-		{"generation 0", func(_ *election.State, l *plan.Lease) { l.Generation = 0 }, "only the one that won"},
-		{"a new life", func(s *election.State, _ *plan.Lease) { s.Inst = inst(9) }, "only the one that won"},
+		{"generation 0", func(_ *election.State, l *plan.Lease) { l.Generation = 0 }, "only the Lease holder"},
+		{"a new life", func(s *election.State, _ *plan.Lease) { s.Inst = inst(9) }, "only the Lease holder"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			state, l := sealedState(2), won

@@ -79,9 +79,9 @@ func (d *doorway) keep(ctx context.Context) {
 			return
 		case now := <-tick.C:
 			if ended, err := d.sweep(now); err != nil {
-				d.log.Debug("looking for connections without a certificate", "error", err)
+				d.log.Debug("cannot check for connections without a certificate", "error", err)
 			} else if ended > 0 {
-				d.log.Warn("connections to the directory showed no certificate in time and were closed", "connections", ended)
+				d.log.Warn("closed directory connections that did not present a certificate in time", "connections", ended)
 			}
 		}
 	}

@@ -199,7 +199,7 @@ func (n *node) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.say(ctx, fmt.Sprintf("the directory of epoch %d, generation %d serves at %s", c.Epoch, c.Generation, c.Address))
+	c.say(ctx, fmt.Sprintf("serving the directory (epoch %d, generation %d) at %s", c.Epoch, c.Generation, c.Address))
 	if c.Ready != nil {
 		c.Ready()
 	}

@@ -49,30 +49,30 @@ func decide(f found, c Config) (step, string) {
 	peers := len(c.others()) > 0
 	switch {
 	case !f.exists && f.staged:
-		return publishIt, "a new directory was complete when the server stopped"
+		return publishIt, "a new directory was created but not yet in use when the server stopped"
 	case f.formed != nil:
 		return decideFormed(f, c, peers)
 	case c.Right != nil && !f.made && !f.exists:
-		return makeIt, "it is this server's to make, and there is none yet"
+		return makeIt, "none exists yet, and this server is authorised to create it"
 	case !f.exists && peers:
-		return joinIt, "there is no directory on this server yet"
+		return joinIt, "this server has no copy of the directory yet"
 	case !peers && f.made:
-		return refuseIt, fmt.Sprintf("the directory was made here once and its files in %s are gone or incomplete; it cannot be made again, and there is no other control plane to join it at; once the cluster is sealed, its control planes make a new generation when none has answered for 5 minutes", c.Dir)
+		return refuseIt, fmt.Sprintf("the directory was created on this server, but its files in %s are missing or incomplete; it cannot be recreated, and there is no other control plane to join; once the cluster is sealed, the control planes create a new generation after the directory has been unavailable for 5 minutes", c.Dir)
 	case !peers:
-		return refuseIt, fmt.Sprintf("%s holds no complete directory, nothing permits to make one here, and no other control plane is named to join at; bootstrap status tells what this server waits for", c.Dir)
+		return refuseIt, fmt.Sprintf("%s does not contain a complete directory, this server is not authorised to create one, and no other control plane is configured to join; see bootstrap status", c.Dir)
 	case f.info == nil || !f.nodes:
-		return joinIt, "an interrupted start left half of the node's files"
+		return joinIt, "the node's files are incomplete after an interrupted start"
 	case f.info.Address != c.Address.String():
-		return joinIt, fmt.Sprintf("the node's files are for address %s, this server is %s", f.info.Address, c.Address)
+		return joinIt, fmt.Sprintf("the node's files are for address %s, but this server is %s", f.info.Address, c.Address)
 	case f.starts >= maxStarts:
-		return joinIt, fmt.Sprintf("%d starts in a row failed", f.starts)
+		return joinIt, fmt.Sprintf("%d consecutive starts failed", f.starts)
 	}
 	return resumeIt, "the join was interrupted"
 }
 
 func decideFormed(f found, c Config, peers bool) (step, string) {
 	if *f.formed != (formed{formedVersion, c.Epoch, c.Generation, c.CAHash}) {
-		return refuseIt, fmt.Sprintf("the files in %s are those of epoch %d, generation %d, cluster CA %s; the decree says epoch %d, generation %d, cluster CA %s; move the directory away if it is of no use",
+		return refuseIt, fmt.Sprintf("the files in %s belong to epoch %d, generation %d, cluster CA %s, but the decree has epoch %d, generation %d, cluster CA %s; move the files away if they are no longer needed",
 			c.Dir, f.formed.Epoch, f.formed.Generation, f.formed.CAHash, c.Epoch, c.Generation, c.CAHash)
 	}
 	// A first node whose raft files are gone would make an empty database under
@@ -81,18 +81,18 @@ func decideFormed(f found, c Config, peers bool) (step, string) {
 	var damage string
 	switch {
 	case f.info == nil || !f.nodes || !f.raft:
-		damage = fmt.Sprintf("some of %s, %s and raft's metadata are missing", infoFile, nodesYAML)
+		damage = fmt.Sprintf("%s, %s or the Raft metadata is missing", infoFile, nodesYAML)
 	case f.info.Address != c.Address.String():
-		damage = fmt.Sprintf("its files are for address %s, this server is %s", f.info.Address, c.Address)
+		damage = fmt.Sprintf("its files are for address %s, but this server is %s", f.info.Address, c.Address)
 	case f.starts >= maxStarts && peers:
-		damage = fmt.Sprintf("%d starts in a row failed", f.starts)
+		damage = fmt.Sprintf("%d consecutive starts failed", f.starts)
 	default:
 		return openIt, "the directory's files are complete"
 	}
 	if peers {
 		return joinIt, damage
 	}
-	return refuseIt, fmt.Sprintf("the directory in %s is damaged (%s) and no other control plane has a copy; the cluster runs on, and when no directory has answered for 5 minutes its control planes make a new generation: bootstrap status tells", c.Dir, damage)
+	return refuseIt, fmt.Sprintf("the directory in %s is corrupt (%s) and no other control plane has a copy; the cluster keeps running, and the control planes create a new generation after the directory has been unavailable for 5 minutes; see bootstrap status", c.Dir, damage)
 }
 
 // inspect reads what decide needs to know.
@@ -144,7 +144,7 @@ func present(path string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("look for the directory's files: %w", err)
+		return false, fmt.Errorf("check the directory's files: %w", err)
 	}
 	return true, nil
 }

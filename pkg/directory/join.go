@@ -36,7 +36,7 @@ func prepareJoin(ctx context.Context, c Config, f found, fresh bool) error {
 			return err
 		}
 		if round == 0 || round%10 == 9 {
-			c.say(ctx, fmt.Sprintf("waiting for the leader of the directory at %s; a majority of them must be up and know this server as a control plane: %v", peers, err))
+			c.say(ctx, fmt.Sprintf("waiting for the directory leader at %s; a majority of these servers must be running and recognise this server as a control plane: %v", peers, err))
 		}
 		pause(ctx, roundPause)
 	}
@@ -75,10 +75,10 @@ func tryPrepare(ctx context.Context, c Config, f found, fresh bool) error {
 	if len(strange) < len(c.others()) {
 		err = joinThrough(ctx, c, f, fresh)
 	} else {
-		err = errors.New("none of them runs it")
+		err = errors.New("no peer is running this directory")
 	}
 	if err != nil && len(strange) > 0 {
-		return fmt.Errorf("%w; a directory of another epoch, generation or cluster CA, which is not joined, runs at %s", err, strings.Join(strange, ", "))
+		return fmt.Errorf("%w; ignoring a directory with a different epoch, generation or cluster CA at %s", err, strings.Join(strange, ", "))
 	}
 	return err
 }
@@ -127,9 +127,9 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 			continue
 		}
 		if mine || n.Address == c.Address.String() {
-			c.Log.InfoContext(ctx, "removing the node that this server was", "id", n.ID, "address", n.Address, "role", n.Role)
+			c.Log.InfoContext(ctx, "removing this server's previous directory node", "id", n.ID, "address", n.Address, "role", n.Role)
 			if err := leader.Remove(ctx, n.ID); err != nil {
-				return fmt.Errorf("remove node %d at %s, which this server was: %w", n.ID, n.Address, err)
+				return fmt.Errorf("remove this server's previous node %d at %s: %w", n.ID, n.Address, err)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 	case added && f.join:
 		// Added before the crash: adding again would be refused for ever.
 		if err := os.Remove(filepath.Join(c.Dir, joinFile)); err != nil {
-			return fmt.Errorf("end the interrupted join: %w", err)
+			return fmt.Errorf("clean up the interrupted join: %w", err)
 		}
 		return syncDir(c.Dir)
 	case !added && !f.join:
@@ -151,10 +151,10 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 // clearDir leaves an empty directory.
 func clearDir(dir string) error {
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("throw the directory's files away: %w", err)
+		return fmt.Errorf("delete the directory's files: %w", err)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("make the directory's files: %w", err)
+		return fmt.Errorf("create the directory's files: %w", err)
 	}
 	return syncDir(filepath.Dir(dir))
 }

@@ -90,7 +90,7 @@ func TestWaitingIsNoFailedStart(t *testing.T) {
 	if err := os.WriteFile(starts, []byte("2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	h.beginAndSay(t, "waiting since")
+	h.beginAndSay(t, "waiting for a directory leader (")
 	if data, err := os.ReadFile(starts); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("failed starts while it waits: %q, %v; expected none", data, err)
 	}
@@ -254,7 +254,7 @@ func TestRemovedNodeJoinsAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	hosts[2].begin(t)
-	if err := hosts[2].ended(t); err == nil || !strings.Contains(err.Error(), "joins anew") {
+	if err := hosts[2].ended(t); err == nil || !strings.Contains(err.Error(), "will rejoin") {
 		t.Fatalf("a removed node ended with %v", err)
 	}
 	hosts[2].run(t)
@@ -286,7 +286,7 @@ func TestRefusals(t *testing.T) {
 	hosts[0].stop(t)
 	remove(t, hosts[0].config.Dir, "metadata1", "metadata2")
 	hosts[0].begin(t)
-	if err := hosts[0].ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "damaged") {
+	if err := hosts[0].ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "corrupt") {
 		t.Errorf("the only copy is damaged: %v, want ErrRefused", err)
 	}
 }

@@ -127,9 +127,9 @@ func (s *store) lost(ctx context.Context, token int64) error {
 		return err
 	}
 	if l.holder == "" {
-		return fmt.Errorf("%w: token %d is void and nobody holds it now (token %d); acquire it again", ErrLockLost, token, l.token)
+		return fmt.Errorf("%w: token %d is no longer valid and the lock is free (token %d); acquire it again", ErrLockLost, token, l.token)
 	}
-	return fmt.Errorf("%w: token %d is void, %s holds it with token %d; wait for its end and acquire it again", ErrLockLost, token, l.holder, l.token)
+	return fmt.Errorf("%w: token %d is no longer valid and %s holds the lock with token %d; acquire it again after it is released", ErrLockLost, token, l.holder, l.token)
 }
 
 func (s *store) readLock(ctx context.Context) (lock, error) {

@@ -74,11 +74,11 @@ func (p Plan) Names(q Plan) bool {
 
 func (p Plan) validate() error {
 	if p.Version != planVersion {
-		return fmt.Errorf("directory plan: version %d, this bootstrap reads version %d; the agent and the directory must be the same binary", p.Version, planVersion)
+		return fmt.Errorf("directory plan: version %d, but this binary supports version %d; the agent and the directory must run the same binary", p.Version, planVersion)
 	}
 	var wrong []string
 	if !validHash(p.CAHash) {
-		wrong = append(wrong, fmt.Sprintf("caHash %q is not sha256: and 64 hex digits", p.CAHash))
+		wrong = append(wrong, fmt.Sprintf("caHash %q must be sha256: followed by 64 hex digits", p.CAHash))
 	}
 	if !usable(p.Address) {
 		wrong = append(wrong, fmt.Sprintf("address %q is not an address of this server with a port", p.Address))
@@ -148,7 +148,7 @@ func eachEntry(root string, do func(name string, epoch, generation uint64) error
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("look for generations of the directory: %w", err)
+		return fmt.Errorf("list directory generations: %w", err)
 	}
 	for _, one := range list {
 		m := entry.FindStringSubmatch(one.Name())

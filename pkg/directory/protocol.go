@@ -29,7 +29,7 @@ func speaking(config *tls.Config, protocol string) *tls.Config {
 	before := config.VerifyConnection
 	out.VerifyConnection = func(cs tls.ConnectionState) error {
 		if cs.NegotiatedProtocol != protocol {
-			return fmt.Errorf("%w: the other side speaks %q, expected %q", ErrFalse, cs.NegotiatedProtocol, protocol)
+			return fmt.Errorf("%w: the peer negotiated protocol %q, expected %q", ErrFalse, cs.NegotiatedProtocol, protocol)
 		}
 		if before != nil {
 			return before(cs)

@@ -13,7 +13,7 @@ import (
 // members with their keys, in the order of Members, then those that were removed.
 func (s *store) Records(ctx context.Context) ([]member.Record, error) {
 	out := []member.Record{}
-	err := retry(ctx, "read the members' records", func(ctx context.Context) error {
+	err := retry(ctx, "read member records", func(ctx context.Context) error {
 		rows, err := s.rows(ctx)
 		if err != nil {
 			return err
@@ -98,9 +98,9 @@ func validRecord(r member.Record) error {
 	case r.Removed:
 		return nil
 	case r.Role != member.ControlPlane && r.Role != member.Worker:
-		return fmt.Errorf("%w: role %q of %s is none", ErrInvalid, r.Role, r.Name)
+		return fmt.Errorf("%w: unknown role %q for %s", ErrInvalid, r.Role, r.Name)
 	case r.Key != "" && !validHash(r.Key):
-		return fmt.Errorf("%w: key %q of %s is not sha256: and 64 hex digits", ErrInvalid, r.Key, r.Name)
+		return fmt.Errorf("%w: key %q for %s must be sha256: followed by 64 hex digits", ErrInvalid, r.Key, r.Name)
 	}
 	return nil
 }

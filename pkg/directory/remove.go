@@ -49,7 +49,7 @@ func (s *store) Remove(ctx context.Context, who string, do bool) (member.Removal
 	if node != nil && node.leader {
 		// The rest would elect another once it is cut off; this takes 30 ms.
 		if err := s.replicas.lead(ctx, heir); err != nil {
-			return removal, fmt.Errorf("hand the directory's leadership over: %w: %w", ErrUnavailable, err)
+			return removal, fmt.Errorf("transfer directory leadership: %w: %w", ErrUnavailable, err)
 		}
 	}
 	if err := s.revoke(ctx, removal.Member); err != nil {
@@ -61,7 +61,7 @@ func (s *store) Remove(ctx context.Context, who string, do bool) (member.Removal
 	if node == nil {
 		return removal, nil
 	}
-	return removal, retry(ctx, "remove the node of "+removal.Member.Name, func(ctx context.Context) error {
+	return removal, retry(ctx, "remove the directory node for "+removal.Member.Name, func(ctx context.Context) error {
 		return s.expel(ctx, node.id)
 	})
 }
@@ -100,7 +100,7 @@ func (s *store) planRemoval(ctx context.Context, who string) (removal member.Rem
 			return err
 		}
 		if removal.Member.Inst == s.self {
-			return fmt.Errorf("%w: %s is this server; remove it on another control plane", ErrMustStay, removal.Member.Name)
+			return fmt.Errorf("%w: %s is this server; run the command on another control plane", ErrMustStay, removal.Member.Name)
 		}
 		if node = nodeOf(nodes, rows, removal.Member); node == nil {
 			return nil
@@ -133,7 +133,7 @@ func target(rows []row, revoked []member.Revoked, who string) (member.Removal, e
 			return member.Removal{Member: r}, nil
 		}
 	}
-	return member.Removal{}, fmt.Errorf("%w: nobody is or was called %q; bootstrap status names the members", ErrUnknownMember, who)
+	return member.Removal{}, fmt.Errorf("%w: no current or former member is named %q; see bootstrap status for the list of members", ErrUnknownMember, who)
 }
 
 // nodeOf is the member's node of the database, or nil. An address may have come
@@ -183,9 +183,9 @@ func mayExpel(nodes []replica, rows []row, gone replica, node string) (heir uint
 	case gone.role != client.Voter:
 		return heir, nil
 	case voters == 0:
-		return 0, fmt.Errorf("%w: %s is the only voter of the directory, the other nodes hold no data yet; with three control planes there are more voters", ErrMustStay, node)
+		return 0, fmt.Errorf("%w: %s is the directory's only voter, and the other nodes have no data yet; more voters are added once there are three control planes", ErrMustStay, node)
 	case answering < need:
-		return 0, fmt.Errorf("%w: without %s the directory has %d voters, of which %d answer and %d are needed; start first: %s", ErrMustStay, node, voters, answering, need, strings.Join(silent, ", "))
+		return 0, fmt.Errorf("%w: without %s the directory would have %d voters, with %d reachable and %d required; start these first: %s", ErrMustStay, node, voters, answering, need, strings.Join(silent, ", "))
 	}
 	return heir, nil
 }

@@ -55,15 +55,15 @@ func reaches(ctx context.Context, from, to *host) bool {
 }
 
 // severed waits for a connection to end and returns how long that took.
-func severed(t *testing.T, conn net.Conn, patience time.Duration) time.Duration {
+func severed(t *testing.T, conn net.Conn, timeout time.Duration) time.Duration {
 	t.Helper()
 	began := time.Now()
-	if err := conn.SetReadDeadline(began.Add(patience)); err != nil {
+	if err := conn.SetReadDeadline(began.Add(timeout)); err != nil {
 		t.Fatal(err)
 	}
 	_, err := conn.Read(make([]byte, 1))
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("a connection of the removed member lives after %s", patience)
+		t.Errorf("a connection of the removed member lives after %s", timeout)
 	}
 	return time.Since(began)
 }
@@ -229,11 +229,11 @@ func TestMayExpel(t *testing.T) {
 	}{
 		"one of three":                 {[]replica{voter(1, true), voter(2, true), voter(3, true)}, 3, 2, ""},
 		"a dead one of three":          {[]replica{voter(1, true), voter(2, true), voter(3, false)}, 3, 2, ""},
-		"one of three, another is off": {[]replica{voter(1, true), voter(2, false), voter(3, true)}, 3, 0, "2 voters, of which 1 answer and 2 are needed; start first: cp2"},
+		"one of three, another is off": {[]replica{voter(1, true), voter(2, false), voter(3, true)}, 3, 0, "2 voters, with 1 reachable and 2 required; start these first: cp2"},
 		"one of two":                   {[]replica{voter(1, true), voter(2, true)}, 2, 1, ""},
-		"the only voter":               {[]replica{voter(1, true), spare(2)}, 1, 0, "the only voter"},
+		"the only voter":               {[]replica{voter(1, true), spare(2)}, 1, 0, "the directory's only voter"},
 		"a spare":                      {[]replica{voter(1, true), spare(2)}, 2, 1, ""},
-		"one of five, two are off":     {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 5, 0, "4 voters, of which 2 answer and 3 are needed; start first: cp2, 10.0.0.3:9762"},
+		"one of five, two are off":     {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 5, 0, "4 voters, with 2 reachable and 3 required; start these first: cp2, 10.0.0.3:9762"},
 		"an off one of five":           {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 2, 5, ""},
 	} {
 		i := slices.IndexFunc(test.nodes, func(r replica) bool { return r.id == test.gone })

@@ -16,7 +16,7 @@ func (n *node) leader(ctx context.Context) (*client.Client, error) {
 	store := nodesFile(filepath.Join(n.config.Dir, nodesYAML))
 	cli, err := client.FindLeader(ctx, store, client.WithDialFunc(dialer(n.config.dialling())), client.WithLogFunc(logFunc(n.config.Log)))
 	if err != nil {
-		return nil, fmt.Errorf("find the directory's leader: %w", err)
+		return nil, fmt.Errorf("find the directory leader: %w", err)
 	}
 	return cli, nil
 }
@@ -30,7 +30,7 @@ func (n *node) list(ctx context.Context) (leader uint64, list []client.NodeInfo,
 	defer cli.Close() //nolint:errcheck // only read from
 	first, err := cli.Leader(ctx)
 	if err != nil {
-		return 0, nil, fmt.Errorf("ask who leads the directory: %w", err)
+		return 0, nil, fmt.Errorf("query the directory leader: %w", err)
 	}
 	if list, err = cli.Cluster(ctx); err != nil {
 		return 0, nil, fmt.Errorf("list the directory's nodes: %w", err)
@@ -58,8 +58,8 @@ func (n *node) look(ctx context.Context) ([]replica, error) {
 
 // answers says whether the process of a node speaks.
 func (n *node) answers(ctx context.Context, address string) bool {
-	const patience = 2 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cli, err := client.New(ctx, address, client.WithDialFunc(dialer(n.config.dialling())), client.WithLogFunc(logFunc(n.config.Log)))
 	if err != nil {
@@ -85,7 +85,7 @@ func (n *node) expel(ctx context.Context, id uint64) error {
 		return err
 	}
 	defer cli.Close() //nolint:errcheck // the answer is there
-	n.config.Log.InfoContext(ctx, "removing the node of a member that was removed", "id", id)
+	n.config.Log.InfoContext(ctx, "removing the directory node of a removed member", "id", id)
 	return cli.Remove(ctx, id)
 }
 

@@ -30,8 +30,8 @@ const RevokedFile = "revoked.json"
 // revokedPeriod is how often each control plane asks for the list: no later does
 // it refuse an instance that was removed at another.
 const (
-	revokedPeriod   = 2 * time.Second
-	revokedPatience = 3 * time.Second // for one answer
+	revokedPeriod  = 2 * time.Second
+	revokedTimeout = 3 * time.Second // for one answer
 )
 
 // revoke takes a member's row and its turn to join, and remembers it for ever.
@@ -121,7 +121,7 @@ func (s *store) isRevoked(ctx context.Context, inst string) error {
 	}
 	for _, r := range revoked {
 		if r.Inst == inst {
-			return fmt.Errorf("%w: %s, %s; switch the server off, or reinstall it to come back as a new instance", ErrRevoked, r.Name, r.Inst)
+			return fmt.Errorf("%w: %s, %s; power off the server, or reinstall it to rejoin as a new instance", ErrRevoked, r.Name, r.Inst)
 		}
 	}
 	return nil
@@ -146,7 +146,7 @@ func newBarred(c Config) (*barred, error) {
 		b.known, err = revocation.Parse(data)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w (remove it: it is restored from the directory)", b.path, err)
+		return nil, fmt.Errorf("%s: %w (remove the file; it will be restored from the directory)", b.path, err)
 	}
 	b.List = revocation.NewList(c.PeerInst, revocation.Insts(b.known)...)
 	return b, nil
@@ -171,7 +171,7 @@ func (b *barred) learn(list []member.Revoked) {
 		err = writeFile(b.path, data)
 	}
 	if err != nil {
-		b.log.Warn("the list of revoked instances is not on disk; the agent of this server does not know it", "error", err)
+		b.log.Warn("cannot save the list of revoked instances; the local agent will not receive it", "error", err)
 		return
 	}
 	b.dirty = false
@@ -203,17 +203,17 @@ func (b *barred) dialer(config *tls.Config) client.DialFunc {
 func (n *node) watchRevoked(ctx context.Context) {
 	said := false
 	for ctx.Err() == nil {
-		asking, cancel := context.WithTimeout(ctx, revokedPatience)
+		asking, cancel := context.WithTimeout(ctx, revokedTimeout)
 		list, err := n.store.Revoked(asking)
 		cancel()
 		for _, r := range n.barred.missing(list) {
 			if err == nil {
-				n.config.Log.InfoContext(ctx, "the directory forgot a removal and is told of it again", "name", r.Name, "inst", r.Inst)
+				n.config.Log.InfoContext(ctx, "recording a member removal again because it is missing from the directory", "name", r.Name, "inst", r.Inst)
 				err = n.store.revoke(ctx, r)
 			}
 		}
 		if err != nil && !said && ctx.Err() == nil {
-			n.config.Log.WarnContext(ctx, "removals of members at other control planes are not learnt until the directory answers", "error", err)
+			n.config.Log.WarnContext(ctx, "cannot sync member removals from other control planes until the directory responds", "error", err)
 		}
 		said = err != nil
 		pause(ctx, revokedPeriod)

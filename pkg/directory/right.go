@@ -23,15 +23,15 @@ type Right struct {
 // and a new one beside theirs would be a false one. The error wraps ErrRefused.
 func RightOfGo(state election.State, specID string) (Right, error) {
 	if state.SpecID != specID {
-		return Right{}, fmt.Errorf("%w: the election state on this server belongs to spec.id %q, the cluster file says %q; reinstall this server if it shall change clusters",
+		return Right{}, fmt.Errorf("%w: the election state on this server belongs to spec.id %q, but the cluster file has %q; reinstall this server to move it to another cluster",
 			ErrRefused, state.SpecID, specID)
 	}
 	if !state.HoldsGo() {
-		return Right{}, fmt.Errorf("%w: this instance (%s) does not hold GO; only the server that was decided to build the first control plane makes the directory, the others join it",
+		return Right{}, fmt.Errorf("%w: this instance (%s) does not hold GO; only the server elected as the first control plane creates the directory, and the others join it",
 			ErrRefused, state.Inst)
 	}
 	if state.IsSealed() {
-		return Right{}, fmt.Errorf("%w: the cluster is sealed (CA %s), so GO gives no right any more; the directory must be joined at another control plane: systemctl restart muster",
+		return Right{}, fmt.Errorf("%w: the cluster is sealed (CA %s), so GO no longer applies; to join the directory on another control plane, run systemctl restart muster",
 			ErrRefused, state.Sealed.CAHash)
 	}
 	leader, epoch, _ := state.Leader()
@@ -46,15 +46,15 @@ func RightOfGo(state election.State, specID string) (Right, error) {
 func RightOfLease(state election.State, specID string, l plan.Lease) (Right, error) {
 	switch {
 	case state.SpecID != specID:
-		return Right{}, fmt.Errorf("%w: the election state on this server belongs to spec.id %q, the cluster file says %q; reinstall this server if it shall change clusters",
+		return Right{}, fmt.Errorf("%w: the election state on this server belongs to spec.id %q, but the cluster file has %q; reinstall this server to move it to another cluster",
 			ErrRefused, state.SpecID, specID)
 	case !state.IsSealed():
-		return Right{}, fmt.Errorf("%w: the cluster is not sealed as far as this server knows, so only GO permits to make the directory", ErrRefused)
+		return Right{}, fmt.Errorf("%w: this server has not seen the cluster sealed, so creating the directory requires GO", ErrRefused)
 	case l.CAHash != state.Sealed.CAHash || l.Epoch != state.Sealed.Epoch:
-		return Right{}, fmt.Errorf("%w: the Lease is for epoch %d and cluster CA %s, the cluster was sealed with epoch %d and CA %s",
+		return Right{}, fmt.Errorf("%w: the Lease is for epoch %d and cluster CA %s, but the cluster was sealed with epoch %d and CA %s",
 			ErrRefused, l.Epoch, l.CAHash, state.Sealed.Epoch, state.Sealed.CAHash)
 	case l.Generation == 0 || !l.Mine(state.Inst):
-		return Right{}, fmt.Errorf("%w: the Lease gives generation %d to instance %s (%d renewals), this is %s; only the one that won a generation makes it, and only once",
+		return Right{}, fmt.Errorf("%w: the Lease assigns generation %d to instance %s (%d renewals), and this instance is %s; only the Lease holder can create a generation, and only once",
 			ErrRefused, l.Generation, l.Holder, l.Beat, state.Inst)
 	}
 	return Right{specID: specID, epoch: l.Epoch, generation: l.Generation, caHash: l.CAHash, lease: true}, nil
@@ -64,14 +64,14 @@ func RightOfLease(state election.State, specID string, l plan.Lease) (Right, err
 func (r Right) permits(want decree) error {
 	switch {
 	case r.specID == "" || r.caHash == "":
-		return fmt.Errorf("%w: the right to make it is empty: systemctl restart muster", ErrRefused)
+		return fmt.Errorf("%w: not authorised to create the directory; run systemctl restart muster", ErrRefused)
 	case !r.lease && (r.epoch != want.epoch || r.caHash != want.caHash):
-		return fmt.Errorf("%w: GO is for epoch %d and cluster CA %s, asked for is epoch %d and cluster CA %s: systemctl restart muster",
+		return fmt.Errorf("%w: GO is for epoch %d and cluster CA %s, but epoch %d and cluster CA %s were requested; run systemctl restart muster",
 			ErrRefused, r.epoch, r.caHash, want.epoch, want.caHash)
 	case !r.lease && want.generation != 0:
-		return fmt.Errorf("%w: GO permits generation 0 only, asked for is generation %d: systemctl restart muster", ErrRefused, want.generation)
+		return fmt.Errorf("%w: GO permits only generation 0, but generation %d was requested; run systemctl restart muster", ErrRefused, want.generation)
 	case r.lease && (decree{r.epoch, r.generation, r.caHash}) != want:
-		return fmt.Errorf("%w: the Lease is for epoch %d, generation %d and cluster CA %s, asked for is epoch %d, generation %d and cluster CA %s",
+		return fmt.Errorf("%w: the Lease is for epoch %d, generation %d and cluster CA %s, but epoch %d, generation %d and cluster CA %s were requested",
 			ErrRefused, r.epoch, r.generation, r.caHash, want.epoch, want.generation, want.caHash)
 	}
 	return nil

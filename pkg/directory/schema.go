@@ -90,7 +90,7 @@ func createSchema(ctx context.Context, db *sql.DB, right Right, rows []member.Re
 	s := &store{want: decree{right.epoch, right.generation, right.caHash}}
 	for _, r := range wellFormed(rows) {
 		if err := s.insert(ctx, tx, r); err != nil {
-			return fmt.Errorf("write the row of %s: %w", r.Name, err)
+			return fmt.Errorf("write the row for %s: %w", r.Name, err)
 		}
 	}
 	if err := tx.Commit(); err != nil {
@@ -114,17 +114,17 @@ func verifyMeta(ctx context.Context, db *sql.DB, want decree) error {
 	err := db.QueryRowContext(ctx, `SELECT schema, epoch, generation, ca_hash FROM meta WHERE id = 1`).
 		Scan(&version, &epoch, &generation, &caHash)
 	if errors.Is(err, sql.ErrNoRows) {
-		return fmt.Errorf("%w: it says nothing of itself", ErrFalse)
+		return fmt.Errorf("%w: the meta table is empty", ErrFalse)
 	}
 	if err != nil {
 		return fmt.Errorf("read meta: %w", err)
 	}
 	if version != schemaVersion {
-		return fmt.Errorf("%w: its tables have version %d, this bootstrap knows version %d; run the same bootstrap on all control planes",
+		return fmt.Errorf("%w: the schema has version %d, but this binary supports version %d; run the same bootstrap binary on all control planes",
 			ErrRefused, version, schemaVersion)
 	}
 	if caHash != want.caHash || epoch != int64(want.epoch) || generation != int64(want.generation) {
-		return fmt.Errorf("%w: it says epoch %d, generation %d, cluster CA %s; the decree says epoch %d, generation %d, cluster CA %s",
+		return fmt.Errorf("%w: found epoch %d, generation %d, cluster CA %s, but the decree has epoch %d, generation %d, cluster CA %s",
 			ErrFalse, epoch, generation, caHash, want.epoch, want.generation, want.caHash)
 	}
 	return nil

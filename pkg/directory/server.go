@@ -40,7 +40,7 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	if err := dropOlder(c); err != nil {
-		c.Log.WarnContext(ctx, "older generations of the directory stay on the disk", "error", err)
+		c.Log.WarnContext(ctx, "cannot remove older directory generations from disk", "error", err)
 	}
 	watching, stop := context.WithCancel(ctx)
 	var watch sync.WaitGroup
@@ -66,13 +66,13 @@ func prepare(ctx context.Context, c Config) error {
 	case publishIt:
 		return publish(c.Dir)
 	case makeIt:
-		c.say(ctx, "making the directory: "+why)
+		c.say(ctx, "creating the directory: "+why)
 		return Bootstrap(ctx, *c.Right, c)
 	case joinIt:
 		c.say(ctx, "joining the directory: "+why)
 		return prepareJoin(ctx, c, f, true)
 	case resumeIt:
-		c.say(ctx, "resuming the join of the directory: "+why)
+		c.say(ctx, "resuming the directory join: "+why)
 		return prepareJoin(ctx, c, f, false)
 	}
 	return nil
@@ -115,7 +115,7 @@ func start(ctx context.Context, c Config) (*node, error) {
 		app.WithVoters(3), app.WithNetworkLatency(networkLatency), app.WithSnapshotParams(snapshots()),
 		app.WithRolesAdjustmentFrequency(rolesPeriod), app.WithLogFunc(logFunc(c.Log)))
 	if err != nil {
-		return nil, fmt.Errorf("start the directory's node in %s: %w", c.Dir, err)
+		return nil, fmt.Errorf("start the directory node in %s: %w", c.Dir, err)
 	}
 	n := &node{config: c, admit: admit, app: a, barred: barred}
 	var open context.Context
@@ -144,10 +144,10 @@ func (n *node) settle(ctx context.Context) error {
 	if err := retry(ctx, "check the directory", func(ctx context.Context) error { return verifyMeta(ctx, n.db, c.decree()) }); err != nil {
 		return err
 	}
-	if err := retry(ctx, "add the tables of the door", func(ctx context.Context) error { return addDoorTables(ctx, n.db) }); err != nil {
+	if err := retry(ctx, "create the join policy tables", func(ctx context.Context) error { return addDoorTables(ctx, n.db) }); err != nil {
 		return err
 	}
-	if err := retry(ctx, "give old admissions an expiry", n.store.limitOldAdmissions); err != nil {
+	if err := retry(ctx, "set an expiry on old admissions", n.store.limitOldAdmissions); err != nil {
 		return err
 	}
 	if _, err := n.store.Members(ctx); err != nil { // and learn who may connect
@@ -168,7 +168,7 @@ func (n *node) settle(ctx context.Context) error {
 // opens them, and one that waits for a leader has opened them.
 func (n *node) survived() error {
 	if err := os.Remove(filepath.Join(n.config.Dir, startsFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("end the count of starts: %w", err)
+		return fmt.Errorf("reset the start counter: %w", err)
 	}
 	return nil
 }
@@ -177,16 +177,16 @@ func (n *node) survived() error {
 // it was away.
 func (n *node) expelled() error {
 	if err := os.Remove(filepath.Join(n.config.Dir, formedFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("forget the former membership: %w", err)
+		return fmt.Errorf("clear the previous membership: %w", err)
 	}
-	return fmt.Errorf("the members removed the node %d at %s from the directory while it was away; the next start joins anew", n.app.ID(), n.config.Address)
+	return fmt.Errorf("node %d at %s was removed from the directory while it was offline; it will rejoin on the next start", n.app.ID(), n.config.Address)
 }
 
 func (n *node) awaitReady(ctx context.Context) error {
 	const first, later = 2 * time.Second, 10 * time.Second
 	began := time.Now()
-	for patience := first; ; patience = later {
-		wait, cancel := context.WithTimeout(ctx, patience)
+	for timeout := first; ; timeout = later {
+		wait, cancel := context.WithTimeout(ctx, timeout)
 		err := n.app.Ready(wait)
 		cancel()
 		if err == nil && ctx.Err() == nil {
@@ -198,7 +198,7 @@ func (n *node) awaitReady(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		n.config.say(ctx, fmt.Sprintf("waiting since %s for a leader of the directory; a majority of the control planes that hold it must be up (peers: %s)",
+		n.config.say(ctx, fmt.Sprintf("waiting for a directory leader (%s elapsed); a majority of the directory's control planes must be running (peers: %s)",
 			time.Since(began).Round(time.Second), strings.Join(n.config.others(), ", ")))
 	}
 }
@@ -243,7 +243,7 @@ func (n *node) handOver(ctx context.Context) {
 			continue
 		}
 		if err := cli.Transfer(ctx, m.ID); err == nil {
-			n.config.Log.Info("handed the directory's leadership over", "to", m.Address)
+			n.config.Log.Info("transferred directory leadership", "to", m.Address)
 			return
 		}
 	}
@@ -275,7 +275,7 @@ func lockFile(path string) (unlock func(), err error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close() //nolint:errcheck // nothing was written
-		return nil, fmt.Errorf("lock %s: %w; another process runs the directory on this server", path, err)
+		return nil, fmt.Errorf("lock %s: %w; another process is running the directory on this server", path, err)
 	}
 	return func() { f.Close() }, nil //nolint:errcheck // closing unlocks
 }

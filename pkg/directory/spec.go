@@ -59,7 +59,7 @@ func (s *store) WriteSpec(ctx context.Context, spec member.Spec, expected uint64
 		return err
 	}
 	if spec.Revision <= expected {
-		return fmt.Errorf("%w: revision %d of the spec does not come after %d", ErrInvalid, spec.Revision, expected)
+		return fmt.Errorf("%w: spec revision %d must be greater than %d", ErrInvalid, spec.Revision, expected)
 	}
 	return retry(ctx, "write the cluster's spec", func(ctx context.Context) error {
 		n, err := s.write(ctx, writeSpec, int64(spec.Revision), int64(spec.ControlPlanes), spec.Text, int64(expected))
@@ -73,9 +73,9 @@ func (s *store) WriteSpec(ctx context.Context, spec member.Spec, expected uint64
 		case now != nil && *now == spec:
 			return nil // the answer was lost
 		case now == nil:
-			return fmt.Errorf("%w: revision %d was expected, there is none", ErrStale, expected)
+			return fmt.Errorf("%w: expected revision %d, but found none", ErrStale, expected)
 		}
-		return fmt.Errorf("%w: revision %d was expected, the cluster has %d by now", ErrStale, expected, now.Revision)
+		return fmt.Errorf("%w: expected revision %d, but the cluster is now at revision %d", ErrStale, expected, now.Revision)
 	})
 }
 
@@ -97,7 +97,7 @@ func (s *store) RestoreSpec(ctx context.Context, spec member.Spec) error {
 
 func validSpec(spec member.Spec) error {
 	if spec.ControlPlanes < 1 || len(spec.Text) == 0 || len(spec.Text) > cluster.SpecMax {
-		return fmt.Errorf("%w: a spec of %d bytes (1 to %d) for %d control planes (at least 1)", ErrInvalid, len(spec.Text), cluster.SpecMax, spec.ControlPlanes)
+		return fmt.Errorf("%w: the spec has %d bytes (must be 1 to %d) and %d control planes (must be at least 1)", ErrInvalid, len(spec.Text), cluster.SpecMax, spec.ControlPlanes)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func TestSpec(t *testing.T) {
 	if stale == nil {
 		stale, won = errs[1], 0
 	}
-	if errs[won] != nil || !errors.Is(stale, ErrStale) || !strings.Contains(stale.Error(), "revision 0 was expected, the cluster has 1 by now") {
+	if errs[won] != nil || !errors.Is(stale, ErrStale) || !strings.Contains(stale.Error(), "expected revision 0, but the cluster is now at revision 1") {
 		t.Fatalf("two at once: %v", errs)
 	}
 	want := spec(1, 3)

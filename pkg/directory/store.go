@@ -28,13 +28,13 @@ func validClaim(c member.Claim) error {
 	}
 	// 4in6 is another way to write an address, by which nobody would find it.
 	if a := c.Address; !a.IsValid() || a.IsUnspecified() || a.IsMulticast() || a.Is4In6() || a.Zone() != "" {
-		wrong = append(wrong, fmt.Sprintf("address %q is not an address of a server", a))
+		wrong = append(wrong, fmt.Sprintf("address %q is not a valid server address", a))
 	}
 	if c.ControlPlanes < 1 {
-		wrong = append(wrong, fmt.Sprintf("%d control planes, at least 1 is needed", c.ControlPlanes))
+		wrong = append(wrong, fmt.Sprintf("control plane count %d must be at least 1", c.ControlPlanes))
 	}
 	if c.Expect < 0 {
-		wrong = append(wrong, fmt.Sprintf("%d expected servers, at least 1 is needed, or 0 for no limit", c.Expect))
+		wrong = append(wrong, fmt.Sprintf("expected server count %d must be at least 1, or 0 for no limit", c.Expect))
 	}
 	if len(wrong) > 0 {
 		return fmt.Errorf("%w: %s", ErrInvalid, strings.Join(wrong, "; "))
@@ -148,7 +148,7 @@ func (s *store) mayClaim(ctx context.Context, c member.Claim) error {
 	err := s.db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM member WHERE inst = ?1) OR EXISTS (SELECT 1 FROM enrolment WHERE inst = ?1)
 		OR EXISTS (SELECT 1 FROM revoked WHERE inst = ?1)`, c.Name).Scan(&instance)
 	if err == nil && instance {
-		err = fmt.Errorf("%w: %q is the id of an instance; give the server another hostname", ErrNameTaken, c.Name)
+		err = fmt.Errorf("%w: %q is an instance ID; change the server's hostname", ErrNameTaken, c.Name)
 	}
 	return err
 }
@@ -157,11 +157,11 @@ func (s *store) mayClaim(ctx context.Context, c member.Claim) error {
 func claimed(rows []row, c member.Claim) (member.Role, error) {
 	for _, r := range rows {
 		if r.Inst == c.Inst && r.Name != c.Name {
-			return member.NoRole, fmt.Errorf("%w: instance %s is registered as %q and now calls itself %q; give the server its former hostname",
+			return member.NoRole, fmt.Errorf("%w: instance %s is registered as %q, but is now named %q; restore the server's previous hostname",
 				ErrInvalid, c.Inst, r.Name, c.Name)
 		}
 		if r.Inst == c.Inst && c.First && !r.first {
-			return member.NoRole, fmt.Errorf("%w: instance %s is registered without the first place", ErrFirstTaken, c.Inst)
+			return member.NoRole, fmt.Errorf("%w: instance %s is already registered, but not as the first control plane", ErrFirstTaken, c.Inst)
 		}
 		if r.Inst == c.Inst {
 			return r.Role, nil
@@ -169,16 +169,16 @@ func claimed(rows []row, c member.Claim) (member.Role, error) {
 	}
 	for _, r := range rows {
 		if r.Name == c.Name {
-			hint := "two servers have the same hostname: change one"
+			hint := "two servers have the same hostname: rename one of them"
 			if r.HW == c.HW {
-				hint = "the same hardware was installed anew and the row of its former life is kept: `bootstrap replace` on a control plane gives it that place, or give the server another hostname"
+				hint = "this hardware was reinstalled and its previous instance is still a member: run `bootstrap replace` on a control plane to replace it, or change the server's hostname"
 			}
 			return member.NoRole, fmt.Errorf("%w: %q belongs to instance %s at %s; %s", ErrNameTaken, c.Name, r.Inst, r.Address, hint)
 		}
 	}
 	for _, r := range rows {
 		if r.first && c.First {
-			return member.NoRole, fmt.Errorf("%w: it belongs to %q, instance %s", ErrFirstTaken, r.Name, r.Inst)
+			return member.NoRole, fmt.Errorf("%w: node %q, instance %s", ErrFirstTaken, r.Name, r.Inst)
 		}
 	}
 	if err := surplus(rows, c); err != nil {
@@ -266,7 +266,7 @@ const maxDetail = 1024
 // most 1024 bytes, and no secret.
 func (s *store) SetPhase(ctx context.Context, inst string, phase member.Phase, detail string) error {
 	if phase == "" || len(phase) > 64 || len(detail) > maxDetail {
-		return fmt.Errorf("%w: phase %q with a detail of %d bytes; a phase is needed and a detail has at most %d bytes",
+		return fmt.Errorf("%w: phase %q with a detail of %d bytes; the phase is required and the detail must be at most %d bytes",
 			ErrInvalid, phase, len(detail), maxDetail)
 	}
 	return retry(ctx, "write the phase of "+inst, func(ctx context.Context) error {
@@ -306,7 +306,7 @@ func (s *store) find(ctx context.Context, inst string) (row, error) {
 	if err := s.isRevoked(ctx, inst); err != nil {
 		return row{}, err
 	}
-	return row{}, fmt.Errorf("%w: %s has no row; it must claim a role first", ErrUnknownMember, inst)
+	return row{}, fmt.Errorf("%w: %s not found; it must claim a role first", ErrUnknownMember, inst)
 }
 
 // write executes a statement whose first three parameters are isTrue's, and

@@ -46,11 +46,11 @@ func (c Cluster) expired(a member.Admission) string {
 	enrol := c.Spec.Servers.Enrol
 	switch {
 	case !a.Until.IsZero() && !c.Now.Before(a.Until):
-		return "its admission by " + string(a.By) + " expired on " + day(a.Until)
+		return "admission by " + string(a.By) + " expired on " + day(a.Until)
 	case a.By == member.ByInvitation && (len(enrol.Inviters) == 0 || a.Inviter != "" && !slices.Contains(enrol.Inviters, a.Inviter)):
-		return "the key that signed its invitation is no longer in spec.servers.enrol.inviters"
+		return "the key that signed the invitation is no longer in spec.servers.enrol.inviters"
 	case a.By == member.ByHardware && a.Of != "" && !slices.Contains(enrol.Hardware, a.Of):
-		return "its entry is no longer in spec.servers.enrol.hardware"
+		return "the server is no longer listed in spec.servers.enrol.hardware"
 	}
 	return ""
 }

@@ -40,17 +40,17 @@ func TestAdmissionsExpire(t *testing.T) {
 		why         string
 	}{
 		"an invitation in its last second":   {invited, after(time.Hour - time.Second), ""},
-		"an invitation at its end":           {invited, after(time.Hour), "its admission by invitation expired on 2027-01-02 01:00 UTC"},
+		"an invitation at its end":           {invited, after(time.Hour), "admission by invitation expired on 2027-01-02 01:00 UTC"},
 		"its key is withdrawn":               {invited, inviters(other), "no longer in spec.servers.enrol.inviters"},
 		"another key is withdrawn":           {invited, inviters(inviter), ""},
 		"an approval in its last second":     {approved, after(AdmissionTime - time.Second), ""},
-		"an approval at its end":             {approved, after(AdmissionTime), "its admission by approval expired"},
+		"an approval at its end":             {approved, after(AdmissionTime), "admission by approval expired"},
 		"listed hardware":                    {listed, after(year), ""},
-		"hardware is taken off the list":     {listed, func(c *Cluster, _ *Knock) { c.Spec.Servers.Enrol.Hardware = nil }, "no longer in spec.servers.enrol.hardware"},
+		"hardware is taken off the list":     {listed, func(c *Cluster, _ *Knock) { c.Spec.Servers.Enrol.Hardware = nil }, "no longer listed in spec.servers.enrol.hardware"},
 		"a reinstalled member":               {reinstalled, after(time.Hour), ""},
-		"a reinstalled member stays away":    {reinstalled, after(AdmissionTime), "its admission by hardware expired"},
+		"a reinstalled member stays away":    {reinstalled, after(AdmissionTime), "admission by hardware expired"},
 		"a founding place":                   {founding, after(time.Hour), ""},
-		"a founding place at its end":        {founding, after(FoundingTime), "founding places were free until"},
+		"a founding place at its end":        {founding, after(FoundingTime), "admission of founding servers expired on"},
 		"6396cf5 did not record the inviter": {invitedBefore, inviters(other), ""},
 		"and then all keys are withdrawn":    {invitedBefore, inviters(), "no longer in spec.servers.enrol.inviters"},
 	} {

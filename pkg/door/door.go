@@ -79,7 +79,7 @@ func (c Cluster) Decide(k Knock) Verdict {
 			whys = append(whys, v.Why)
 		}
 	}
-	return Verdict{Why: cmp.Or(strings.Join(whys, "; "), "it has no invitation, and its hardware is not known")}
+	return Verdict{Why: cmp.Or(strings.Join(whys, "; "), "the server has no invitation and its hardware is unknown")}
 }
 
 func no(format string, args ...any) Verdict { return Verdict{Why: fmt.Sprintf(format, args...)} }
@@ -101,22 +101,22 @@ func (c Cluster) former(k Knock) Verdict {
 	replace := c.Spec.Servers.Replace
 	switch after := cmp.Or(replace.After, ReplaceAfter); {
 	case inSight:
-		return no("it names the hardware of %s, which is still visible", old.Name)
+		return no("the hardware ID belongs to %s, which is still reachable", old.Name)
 	case k.Name != "" && k.Name != old.Name:
-		return no("it names the hardware of %s, and has another name", old.Name)
+		return no("the hardware ID belongs to %s, but the hostname differs", old.Name)
 	case old.TPM != "" && k.TPM != old.TPM:
-		return no("it names the hardware of %s, and does not show the TPM that %[1]s had", old.Name)
+		return no("the hardware ID belongs to %s, but the server did not present the TPM recorded for %[1]s", old.Name)
 	case old.TPM != "" && !k.Proven:
 		return Verdict{Challenge: true}
 	case old.TPM != "":
 	case old.Role != member.Worker:
-		return no("it names the hardware of %s, a control plane, and no TPM was recorded that could prove it", old.Name)
+		return no("the hardware ID belongs to control plane %s, and no TPM was recorded to verify it", old.Name)
 	case k.From != old.Address:
-		return no("it names the hardware of %s, which was at %s", old.Name, old.Address)
+		return no("the hardware ID belongs to %s, which had the address %s", old.Name, old.Address)
 	case replace.By == cluster.ReplaceOperator:
-		return no("it names the hardware of %s, and spec.servers.replace.by is operator", old.Name)
+		return no("the hardware ID belongs to %s, and spec.servers.replace.by is operator", old.Name)
 	case silent < after:
-		return no("it takes the place of %s by itself once that has not been visible for %s", old.Name, after)
+		return no("the server will replace %s automatically once that member has been unreachable for %s", old.Name, after)
 	}
 	return in
 }
@@ -149,9 +149,9 @@ func (c Cluster) founding(k Knock) Verdict {
 	case k.Joining || free <= 0 || c.had(k.HW):
 		return Verdict{}
 	case c.Founded.IsZero():
-		return no("Kubernetes does not say when the cluster was made, so no founding place is given now")
+		return no("cannot admit founding servers at the moment: the cluster's creation time is not available from Kubernetes")
 	case !c.Now.Before(end):
-		return no("founding places were free until %s", day(end))
+		return no("admission of founding servers expired on %s", day(end))
 	}
 	return Verdict{Write: true, Limit: c.used(member.ByFounding, "") + free, Admission: member.Admission{By: member.ByFounding}}
 }
@@ -166,9 +166,9 @@ func (c Cluster) invited(k Knock) Verdict {
 	case err != nil:
 		return no("%v", err)
 	case !c.Now.Before(i.End()):
-		return no("its invitation ended on %s", day(i.End()))
+		return no("the invitation expired on %s", day(i.End()))
 	case c.used(member.ByInvitation, i.Name()) >= int(i.Servers):
-		return no("its invitation is used up, by %d of %[1]d servers", i.Servers)
+		return no("the invitation has reached its limit (%d of %[1]d servers)", i.Servers)
 	}
 	a := member.Admission{By: member.ByInvitation, Of: i.Name(), Worker: i.Workers, Until: i.End()}
 	for _, inviter := range inviters {
@@ -191,7 +191,7 @@ func (c Cluster) listed(k Knock) Verdict {
 	case !slices.Contains(list, entry):
 		return Verdict{}
 	case c.had(k.HW) || c.used(member.ByHardware, entry) > 0 || proves && slices.ContainsFunc(c.Records, func(r member.Record) bool { return r.TPM == entry }):
-		return no("its entry in spec.servers.enrol.hardware has admitted a server before")
+		return no("the server's entry in spec.servers.enrol.hardware has already been used")
 	case proves && !k.Proven:
 		return Verdict{Challenge: true}
 	}

@@ -45,45 +45,45 @@ func TestDecide(t *testing.T) {
 		change changes
 		want   string
 	}{
-		{Knock{}, nil, "founding places were free until 2027-01-02 00:00 UTC"},
-		{Knock{Joining: true}, changes{young}, "it has no invitation"},
+		{Knock{}, nil, "admission of founding servers expired on 2027-01-02 00:00 UTC"},
+		{Knock{Joining: true}, changes{young}, "the server has no invitation"},
 		{Knock{}, changes{young}, "founding limit=1"},
-		{Knock{}, changes{func(c *Cluster, _ *Knock) { c.Founded = time.Time{} }}, "Kubernetes does not say"},
-		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Inst: "faster", HW: "faster"})}, "it has no invitation"},
+		{Knock{}, changes{func(c *Cluster, _ *Knock) { c.Founded = time.Time{} }}, "creation time is not available"},
+		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Inst: "faster", HW: "faster"})}, "the server has no invitation"},
 		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Inst: "wiped", HW: "hw"})}, "founding limit=2"},
-		{Knock{}, changes{young, func(c *Cluster, _ *Knock) { c.Spec.Servers.Expect = 4 }}, "it has no invitation"},
+		{Knock{}, changes{young, func(c *Cluster, _ *Knock) { c.Spec.Servers.Expect = 4 }}, "the server has no invitation"},
 		{Knock{}, changes{young, given(member.Admission{By: member.ByFounding, Fingerprint: own, Inst: "inst", HW: "hw"})}, "founding written"},
-		{Knock{}, changes{given(member.Admission{By: member.ByFounding, Fingerprint: own, Inst: "inst", HW: "hw"})}, "founding places were free"},
+		{Knock{}, changes{given(member.Admission{By: member.ByFounding, Fingerprint: own, Inst: "inst", HW: "hw"})}, "admission of founding servers expired"},
 		{Knock{Inst: "inst-w1", HW: "hw-w1", Key: "key-w1"}, nil, "member"},
-		{Knock{Inst: "inst-w1", HW: "hw-w1"}, changes{young}, "it has no invitation"},
-		{Knock{Inst: "inst-gone", HW: "hw-gone", Key: "key-gone"}, changes{young}, "has admitted a server before"},
+		{Knock{Inst: "inst-w1", HW: "hw-w1"}, changes{young}, "the server has no invitation"},
+		{Knock{Inst: "inst-gone", HW: "hw-gone", Key: "key-gone"}, changes{young}, "has already been used"},
 
 		{Knock{}, changes{given(member.Admission{By: member.ByApproval, Fingerprint: own})}, "approval limit=0"},
 		{Knock{}, changes{given(member.Admission{By: member.ByApproval, Fingerprint: own, Inst: "inst", HW: "hw"})}, "approval written"},
-		{Knock{}, changes{given(member.Admission{By: member.ByApproval, Fingerprint: own, Inst: "earlier", HW: "hw"})}, "founding places"},
-		{Knock{Name: "cp1"}, changes{given(member.Admission{By: member.ByHardware, Fingerprint: own, Inst: "inst", HW: "hw", Name: "w1"})}, "founding places"},
+		{Knock{}, changes{given(member.Admission{By: member.ByApproval, Fingerprint: own, Inst: "earlier", HW: "hw"})}, "admission of founding servers"},
+		{Knock{Name: "cp1"}, changes{given(member.Admission{By: member.ByHardware, Fingerprint: own, Inst: "inst", HW: "hw", Name: "w1"})}, "admission of founding servers"},
 
 		{Knock{}, changes{invited}, "invitation worker limit=1"},
-		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Now = c.Now.Add(time.Second) }}, "its invitation ended"},
-		{Knock{}, changes{invited, given(member.Admission{By: member.ByInvitation, Of: "0000000000000000"})}, "used up"},
+		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Now = c.Now.Add(time.Second) }}, "the invitation expired"},
+		{Knock{}, changes{invited, given(member.Admission{By: member.ByInvitation, Of: "0000000000000000"})}, "has reached its limit"},
 		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Spec.Servers.Enrol.Inviters = nil }}, "signed by none"},
 
 		{Knock{HW: "hw-w1", Name: "w1"}, nil, "hardware as w1 worker limit=0"},
 		{Knock{HW: "hw-w1"}, nil, "hardware as w1 worker"},
-		{Knock{HW: "hw-w1", Name: "cp1"}, nil, "has another name"},
-		{Knock{HW: "hw-w1", From: netip.MustParseAddr("10.0.0.3")}, nil, "which was at 10.0.0.1"},
-		{Knock{HW: "hw-w1"}, changes{func(c *Cluster, _ *Knock) { c.Spec.Servers.Replace.After = 2 * time.Hour }}, "has not been visible for 2h"},
+		{Knock{HW: "hw-w1", Name: "cp1"}, nil, "the hostname differs"},
+		{Knock{HW: "hw-w1", From: netip.MustParseAddr("10.0.0.3")}, nil, "which had the address 10.0.0.1"},
+		{Knock{HW: "hw-w1"}, changes{func(c *Cluster, _ *Knock) { c.Spec.Servers.Replace.After = 2 * time.Hour }}, "has been unreachable for 2h"},
 		{Knock{HW: "hw-w1"}, changes{func(c *Cluster, _ *Knock) { c.Spec.Servers.Replace.By = cluster.ReplaceOperator }}, "replace.by is operator"},
 		{Knock{HW: "hw-cp2", TPM: "new", Proven: true}, changes{young}, "no TPM was recorded"},
-		{Knock{HW: "hw-cp1"}, nil, "does not show the TPM"},
+		{Knock{HW: "hw-cp1"}, nil, "did not present the TPM"},
 		{Knock{HW: "hw-cp1", TPM: "TPM"}, nil, "challenge"},
 		{Knock{HW: "hw-cp1", TPM: "TPM", Proven: true}, nil, "hardware as cp1 limit=0"},
 
 		{Knock{HW: "listed"}, nil, "hardware worker limit=1"},
-		{Knock{HW: "listed"}, changes{given(member.Admission{By: member.ByHardware, Of: "listed"})}, "has admitted a server before"},
+		{Knock{HW: "listed"}, changes{given(member.Admission{By: member.ByHardware, Of: "listed"})}, "has already been used"},
 		{Knock{TPM: "listed TPM"}, nil, "challenge"},
 		{Knock{TPM: "listed TPM", Proven: true}, nil, "hardware limit=1"},
-		{Knock{TPM: "TPM", Proven: true}, nil, "has admitted a server before"},
+		{Knock{TPM: "TPM", Proven: true}, nil, "has already been used"},
 	} {
 		known, k := formed(), c.k
 		k.Inst, k.HW, k.Key, k.From = cmp.Or(k.Inst, "inst"), cmp.Or(k.HW, "hw"), cmp.Or(k.Key, "key"), cmp.Or(k.From, known.Records[0].Address)
@@ -136,8 +136,8 @@ func TestNextKeys(t *testing.T) {
 		{Keys{}, state{}, ""},
 		{Keys{Known: true, Forming: true}, state{}, "a second control plane"},
 		{Keys{Known: true}, accept, ""},
-		{Keys{Own: accept, Known: true, Others: other(member.Worker, "w1", &member.DoorStatus{})}, accept, "w1, which asks"},
-		{Keys{Own: accept, Known: true, Others: other(member.Worker, "mute", nil)}, accept, "visible and does not answer"},
+		{Keys{Own: accept, Known: true, Others: other(member.Worker, "w1", &member.DoorStatus{})}, accept, "w1, which polls"},
+		{Keys{Own: accept, Known: true, Others: other(member.Worker, "mute", nil)}, accept, "reachable but not responding"},
 		{Keys{Own: accept, Known: true, Others: other(member.ControlPlane, "off", nil)}, use, ""},
 		{Keys{Own: use, Known: true, Others: other(member.Worker, "older", nil)}, closed, ""},
 		{Keys{Own: closed}, closed, ""}, // a spec that is no later opens nothing
@@ -147,7 +147,7 @@ func TestNextKeys(t *testing.T) {
 		{Keys{Restored: true, Others: other(member.Worker, "w1", &member.DoorStatus{Keys: closed})}, accept, ""},
 		{Keys{Own: closed, Known: true, Others: other(member.Worker, "w1", &member.DoorStatus{Keys: state{Serial: 2}})}, closed, ""},
 		{Keys{Own: rotating, Known: true, Others: other(member.ControlPlane, "off", nil)}, rotating, "power it on"},
-		{Keys{Own: rotating, Known: true, Others: other(member.Worker, "older", nil)}, rotating, "earlier release"},
+		{Keys{Own: rotating, Known: true, Others: other(member.Worker, "older", nil)}, rotating, "older agent"},
 		{Keys{Own: rotating, Known: true, Others: other(member.Worker, "off", nil)}, state{CA: 1, Serial: 2, Closed: true}, ""},
 	} {
 		c.k.InSight = func(inst string) bool { return inst != "off" }

@@ -35,7 +35,7 @@ func (k Keys) Next() (next member.KeyState, waits string) {
 	switch {
 	case !k.Due():
 	case next.Step == member.KeysSettled && k.Known && k.Forming:
-		waits = "a second control plane, or the end of the cluster's first day"
+		waits = "a second control plane, or for the cluster to be one day old"
 	case next.Step == member.KeysSettled:
 		next = member.KeyState{CA: next.CA, Serial: next.Serial + 1, Closed: k.Known, Revision: k.Revision, Step: member.KeysAccept}
 	default:
@@ -73,14 +73,14 @@ func (k Keys) behind() string {
 	for _, s := range k.Others {
 		switch silent := s.Time.IsZero(); {
 		case silent && k.Own.Rotates && s.Role == member.ControlPlane:
-			return fmt.Sprintf("%s, which does not answer: power it on, or run bootstrap replace %[1]s", s.Name)
+			return fmt.Sprintf("%s, which is not responding: power it on, or run bootstrap replace %[1]s", s.Name)
 		case silent && k.InSight(s.Inst):
-			return s.Name + ", which is visible and does not answer: see systemctl status muster there"
+			return s.Name + ", which is reachable but not responding: see systemctl status muster on that server"
 		case silent:
 		case s.Door == nil && k.Own.Rotates:
-			return s.Name + ", whose agent is of an earlier release: pin the new one"
+			return s.Name + ", which runs an older agent: pin the new agent"
 		case s.Door != nil && s.Door.Keys.Compare(k.Own) < 0:
-			return s.Name + ", which asks for keys once a minute; if this lasts, see journalctl -u muster there"
+			return s.Name + ", which polls for keys once a minute; if this persists, see journalctl -u muster on that server"
 		}
 	}
 	return ""
@@ -96,14 +96,14 @@ func (k Keys) PlanesAgree() bool {
 // Rotate begins to replace the agent CA, or says why it cannot.
 func (k Keys) Rotate() (next member.KeyState, refused string) {
 	if k.Due() {
-		return k.Own, "the members' keys are changing already; bootstrap status shows how far"
+		return k.Own, "a member key change is already in progress; see bootstrap status"
 	}
 	i := slices.IndexFunc(k.Others, func(s member.Status) bool {
 		older := !s.Time.IsZero() && (s.Door == nil || s.Agent.State == member.AgentTrial)
 		return older || s.Role == member.ControlPlane && (s.Door == nil || s.Door.Keys != k.Own)
 	})
 	if i >= 0 {
-		return k.Own, fmt.Sprintf("%s does not answer, has other keys, or its agent is of an earlier release or on trial; every control plane must take part, and no older agent may run", k.Others[i].Name)
+		return k.Own, fmt.Sprintf("%s is not responding, has different keys, or runs an agent that is older or in its trial period; all control planes must take part, and all agents must be up to date", k.Others[i].Name)
 	}
 	next = k.Own
 	next.CA, next.Serial, next.Rotates, next.Step = next.CA+1, next.Serial+1, true, member.KeysAccept

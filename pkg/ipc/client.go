@@ -54,7 +54,7 @@ func (c *Client) Post(ctx context.Context, path string, request, answer any) err
 func (c *Client) call(ctx context.Context, method, path string, body []byte, answer any) error {
 	request, err := http.NewRequestWithContext(ctx, method, "http://muster"+path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("asking for %s: %w", path, err)
+		return fmt.Errorf("creating the request for %s: %w", path, err)
 	}
 	response, err := c.http.Do(request)
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *Client) call(ctx context.Context, method, path string, body []byte, ans
 		return nil
 	}
 	if err := json.NewDecoder(from).Decode(answer); err != nil {
-		return fmt.Errorf("reading the answer of %s to %s: %w", c.path, path, err)
+		return fmt.Errorf("reading the response from %s for %s: %w", c.path, path, err)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (c *Client) away(ctx context.Context, err error) error {
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled):
-		return fmt.Errorf("asking at %s: %w", c.path, err)
+		return fmt.Errorf("request to %s failed: %w", c.path, err)
 	case errors.Is(err, fs.ErrPermission):
 		return fmt.Errorf("%w at %s: %w (run this as root)", c.service.Away, c.path, err)
 	}
@@ -93,14 +93,14 @@ func (c *Client) away(ctx context.Context, err error) error {
 func (c *Client) refused(response *http.Response, body io.Reader) error {
 	text, err := io.ReadAll(body)
 	if err != nil {
-		return fmt.Errorf("reading why %s answers %s: %w", c.path, response.Status, err)
+		return fmt.Errorf("reading the error response from %s (%s): %w", c.path, response.Status, err)
 	}
 	var p problem
 	switch {
 	case json.Unmarshal(text, &p) == nil && p.Error != "":
 		return c.service.errorOf(p)
 	case response.StatusCode == http.StatusNotFound, response.StatusCode == http.StatusMethodNotAllowed:
-		return OfKind(fmt.Errorf("%s answers %s, expected 200 OK: it is of another version than this program; systemctl restart %s",
+		return OfKind(fmt.Errorf("%s returned %s, expected 200 OK: the service and this program are different versions; run systemctl restart %s",
 			c.path, response.Status, c.service.Units[0]), c.service.Away)
 	}
 	return fmt.Errorf("%s: %s", response.Status, bytes.TrimSpace(text))

@@ -23,15 +23,15 @@ func Listen(path string) (net.Listener, error) {
 	// Made under another name and renamed, so that it never has another mode.
 	staged := path + ".new"
 	if err := os.Remove(staged); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("making the socket %s: %w", path, err)
+		return nil, fmt.Errorf("creating socket %s: %w", path, err)
 	}
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: staged, Net: "unix"})
 	if err != nil {
-		return nil, fmt.Errorf("making the socket %s: %w", path, err)
+		return nil, fmt.Errorf("creating socket %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false)
 	if err := errors.Join(os.Chmod(staged, 0o600), os.Rename(staged, path)); err != nil {
-		return nil, errors.Join(fmt.Errorf("making the socket %s: %w", path, err), l.Close())
+		return nil, errors.Join(fmt.Errorf("creating socket %s: %w", path, err), l.Close())
 	}
 	return &listener{l, path}, nil
 }
@@ -87,7 +87,7 @@ func Handle[Request, Answer any](mux *http.ServeMux, s Service, pattern string, 
 		var request Request
 		if r.Method == http.MethodPost {
 			if err := Read(w, r, s.MaxRequest, &request); err != nil {
-				Write(w, http.StatusBadRequest, problem{"invalid", fmt.Sprintf("reading the request for %s: %v; systemctl restart %s, if the program that asks is newer", r.URL.Path, err, s.Units[0])})
+				Write(w, http.StatusBadRequest, problem{"invalid", fmt.Sprintf("reading the request for %s: %v; if the client is newer than the service, run systemctl restart %s", r.URL.Path, err, s.Units[0])})
 				return
 			}
 		}

@@ -41,7 +41,7 @@ func ArtifactHandler(open func(sha256 string) (*os.File, error), who Identify) h
 		}
 		f, err := open(r.PathValue("sha256"))
 		if err != nil {
-			reply(w, http.StatusNotFound, failure{"this server has no such artifact"})
+			reply(w, http.StatusNotFound, failure{"artifact not found on this server"})
 			return
 		}
 		defer f.Close()
@@ -49,7 +49,7 @@ func ArtifactHandler(open func(sha256 string) (*os.File, error), who Identify) h
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		default:
-			reply(w, http.StatusServiceUnavailable, failure{fmt.Sprintf("this server already sends artifacts to %d others", givenAtOnce)})
+			reply(w, http.StatusServiceUnavailable, failure{fmt.Sprintf("this server is already sending artifacts to %d other servers", givenAtOnce)})
 			return
 		}
 		within := givenWithin
@@ -73,7 +73,7 @@ func (c *Client) Artifact(ctx context.Context, p agent.Peer, sha256 string, offs
 	path := "/v1/artifacts/" + sha256
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+at.String()+path, nil)
 	if err != nil {
-		return nil, fmt.Errorf("asking %s: %w", at, err)
+		return nil, fmt.Errorf("request to %s failed: %w", at, err)
 	}
 	want := http.StatusOK
 	if offset > 0 {
@@ -86,7 +86,7 @@ func (c *Client) Artifact(ctx context.Context, p agent.Peer, sha256 string, offs
 		if errors.As(err, &long) {
 			err = long.Err
 		}
-		return nil, fmt.Errorf("asking %s: %w", at, err)
+		return nil, fmt.Errorf("request to %s failed: %w", at, err)
 	}
 	if response.StatusCode == want {
 		return response.Body, nil

@@ -41,7 +41,7 @@ func TestArtifact(t *testing.T) {
 			t.Errorf("from %d: %d bytes, %v", offset, len(got), err)
 		}
 	}
-	if _, err := c.Artifact(t.Context(), to, strings.Repeat("cd", 32), 0); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "this server has no such artifact") {
+	if _, err := c.Artifact(t.Context(), to, strings.Repeat("cd", 32), 0); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "artifact not found on this server") {
 		t.Errorf("unknown: %v", err)
 	}
 	// Who has a certificate of another CA gets nothing.
@@ -69,7 +69,7 @@ func TestArtifactBusy(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = r.Close() })
 	}
-	if _, err := c.Artifact(t.Context(), to, strings.Repeat("ab", 32), 0); !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "sends artifacts to 4 others") {
+	if _, err := c.Artifact(t.Context(), to, strings.Repeat("ab", 32), 0); !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "sending artifacts to 4 other servers") {
 		t.Errorf("the fifth: %v", err)
 	}
 }

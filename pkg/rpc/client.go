@@ -95,7 +95,7 @@ func callFrom[A any](ctx context.Context, c *Client, p agent.Peer, method, path 
 	at := netip.AddrPortFrom(p.Address, c.port)
 	req, err := http.NewRequestWithContext(ctx, method, "https://"+at.String()+path, body)
 	if err != nil {
-		return answer, from, fmt.Errorf("asking %s: %w", at, err)
+		return answer, from, fmt.Errorf("request to %s failed: %w", at, err)
 	}
 	response, err := c.http(p).Do(req)
 	if err != nil {
@@ -103,21 +103,21 @@ func callFrom[A any](ctx context.Context, c *Client, p agent.Peer, method, path 
 		if errors.As(err, &long) {
 			err = long.Err
 		}
-		return answer, from, fmt.Errorf("asking %s: %w", at, err)
+		return answer, from, fmt.Errorf("request to %s failed: %w", at, err)
 	}
 	defer response.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
 	if err == nil && len(data) > maxBody {
-		err = fmt.Errorf("it is longer than %d bytes", maxBody)
+		err = fmt.Errorf("response exceeds %d bytes", maxBody)
 	}
 	if err != nil {
-		return answer, from, fmt.Errorf("reading the answer of %s to %s: %w", at, path, err)
+		return answer, from, fmt.Errorf("reading the response from %s for %s: %w", at, path, err)
 	}
 	if response.StatusCode != http.StatusOK {
 		return answer, from, refusal(at, path, response.StatusCode, data)
 	}
 	if err := json.Unmarshal(data, &answer); err != nil {
-		return answer, from, fmt.Errorf("reading the answer of %s to %s: %w", at, path, err)
+		return answer, from, fmt.Errorf("reading the response from %s for %s: %w", at, path, err)
 	}
 	if from, err = c.who(*response.TLS); err != nil {
 		return answer, from, fmt.Errorf("reading the certificate of %s: %w", at, err)
@@ -130,10 +130,10 @@ func refusal(at netip.AddrPort, path string, code int, body []byte) error {
 	if json.Unmarshal(body, &f) != nil || f.Error == "" {
 		f.Error = fmt.Sprintf("HTTP status %d", code)
 		if code == http.StatusNotFound {
-			f.Error = "its agent is of a release that does not know this request; upgrade it"
+			f.Error = "the remote agent does not support this request; upgrade it"
 		}
 	}
-	err := fmt.Errorf("%s says to %s: %s", at, path, f.Error) // which names its kind already
+	err := fmt.Errorf("error from %s for %s: %s", at, path, f.Error) // which names its kind already
 	switch code {
 	case http.StatusServiceUnavailable:
 		return ipc.OfKind(err, agent.ErrNotReady)

@@ -375,7 +375,7 @@ func TestRefusals(t *testing.T) {
 					t.Errorf("%s: errors.Is(%q, %q) = %t", c.name, err, kind, got)
 				}
 			}
-			for _, part := range []string{tt.text, "127.0.0.1:", " says to /v1/"} {
+			for _, part := range []string{tt.text, "error from 127.0.0.1:", " for /v1/"} {
 				if !strings.Contains(err.Error(), part) {
 					t.Errorf("%s: %q lacks %q", c.name, err, part)
 				}
@@ -397,7 +397,7 @@ func TestWrongCA(t *testing.T) {
 
 	stranger := keyring(t, other, callerInst, callerHW)
 	_, err := client(p, stranger).ClaimRole(t.Context(), peer, agent.RoleRequest{})
-	if err == nil || !strings.Contains(err.Error(), "not of a CA trusted here") {
+	if err == nil || !strings.Contains(err.Error(), "not signed by a trusted CA") {
 		t.Errorf("a client of another CA: %v", err)
 	}
 	// A client that trusts the server but shows a certificate of another CA.
@@ -435,7 +435,7 @@ func TestWrongInstance(t *testing.T) {
 	p := newPair(t)
 	other := strings.Repeat("e", 32)
 	_, _, err := p.callEnrol.Fence(t.Context(), agent.Peer{Inst: other, Address: loopback}, []byte(`{}`))
-	if err == nil || !strings.Contains(err.Error(), "instance "+serverInst+" answers where "+other+" was expected") {
+	if err == nil || !strings.Contains(err.Error(), "connected to instance "+serverInst+", expected "+other) {
 		t.Errorf("a vote was asked of the wrong instance: %v", err)
 	}
 	if p.server.got != nil {
@@ -512,7 +512,7 @@ func TestBodyLimit(t *testing.T) {
 	}
 	p.server.members = []member.Member{{Detail: strings.Repeat("x", 3<<20)}}
 	_, err = p.callAgt.Members(t.Context(), p.peer)
-	if err == nil || !strings.Contains(err.Error(), "longer than 2097152 bytes") {
+	if err == nil || !strings.Contains(err.Error(), "exceeds 2097152 bytes") {
 		t.Errorf("an answer of 3 MiB: %v", err)
 	}
 }
@@ -633,7 +633,7 @@ func TestUnreachable(t *testing.T) {
 	}
 	ring := keyring(t, newCA(t), callerInst, callerHW)
 	_, err = rpc.NewClient(at.Port(), ring.ClientConfig, who).Status(t.Context(), agent.Peer{Address: loopback})
-	if err == nil || !strings.Contains(err.Error(), "asking "+at.String()) || !strings.Contains(err.Error(), "connection refused") {
+	if err == nil || !strings.Contains(err.Error(), "request to "+at.String()) || !strings.Contains(err.Error(), "connection refused") {
 		t.Errorf("error %v", err)
 	}
 }
@@ -650,7 +650,7 @@ func TestListenTaken(t *testing.T) {
 	if err == nil {
 		t.Fatal("a port was opened twice")
 	}
-	for _, part := range []string{at.String(), "address already in use", "spec.ports.enrolment moves it"} {
+	for _, part := range []string{at.String(), "address already in use", "change spec.ports.enrolment"} {
 		if !strings.Contains(err.Error(), part) {
 			t.Errorf("%q lacks %q", err, part)
 		}

@@ -190,7 +190,7 @@ func Listen(ctx context.Context, at netip.AddrPort, field string) (net.Listener,
 	var config net.ListenConfig
 	l, err := config.Listen(ctx, "tcp", at.String())
 	if err != nil {
-		return nil, fmt.Errorf("listening on %s: %w (another program may hold the port: ss -ltnp; spec.ports.%s moves it)", at, err, field)
+		return nil, fmt.Errorf("listening on %s: %w (check with ss -ltnp whether another process is using the port, or change spec.ports.%s)", at, err, field)
 	}
 	return l, nil
 }

@@ -52,13 +52,13 @@ func (h *Host) checkArtefacts(ctx context.Context) error {
 		case errors.Is(err, fs.ErrNotExist):
 			missing = append(missing, p)
 		case err != nil:
-			return fmt.Errorf("looking for %s: %w", p, err)
+			return fmt.Errorf("checking %s: %w", p, err)
 		case info.IsDir() || info.Mode()&0o111 == 0:
 			return fmt.Errorf("%s is not an executable file (mode %s)", p, info.Mode())
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the image lacks %s; pin them with userdata lock, so that servers download them, or add them with bootstrap bake --artifacts", strings.Join(missing, ", "))
+		return fmt.Errorf("the image does not contain %s; pin them with userdata lock so that servers download them, or add them with bootstrap bake --artifacts", strings.Join(missing, ", "))
 	}
 	if h.anyVersion() {
 		return nil
@@ -73,10 +73,10 @@ func (h *Host) checkArtefacts(ctx context.Context) error {
 	} {
 		out, err := h.Run(ctx, v.argv[0], v.argv[1:]...)
 		if err != nil {
-			return fmt.Errorf("asking for its version: %w", err)
+			return fmt.Errorf("checking the version: %w", err)
 		}
 		if have := strings.TrimPrefix(strings.TrimSpace(string(out)), v.before); have != want {
-			return fmt.Errorf("%s is %s, the cluster file says %s (spec.kubernetes.version): pin that version with userdata lock, bake an image with it, or change the cluster file", v.argv[0], have, want)
+			return fmt.Errorf("%s is %s, but spec.kubernetes.version is %s: pin that version with userdata lock, bake an image with it, or change the cluster file", v.argv[0], have, want)
 		}
 	}
 	return nil
@@ -90,7 +90,7 @@ func (h *Host) images(ctx context.Context) ([]string, error) {
 	if h.anyVersion() {
 		out, err := h.Run(ctx, kubeadm, "version", "--output", "short")
 		if err != nil {
-			return nil, fmt.Errorf("asking for its version: %w", err)
+			return nil, fmt.Errorf("checking the version: %w", err)
 		}
 		version = strings.TrimSpace(string(out))
 	}
@@ -104,7 +104,7 @@ func (h *Host) imagesOf(ctx context.Context, kubeadm, version string) ([]string,
 	}
 	out, err := h.Run(ctx, kubeadm, args...)
 	if err != nil {
-		return nil, fmt.Errorf("asking kubeadm for the images: %w", err)
+		return nil, fmt.Errorf("listing the images that kubeadm requires: %w", err)
 	}
 	return strings.Fields(string(out)), nil
 }
@@ -127,13 +127,13 @@ func (h *Host) checkSpace() error {
 	for _, r := range diskSpace {
 		free, err := h.Free(h.existingParent(r.path))
 		if err != nil {
-			return fmt.Errorf("asking for the space at %s: %w", r.path, err)
+			return fmt.Errorf("checking free space on %s: %w", r.path, err)
 		}
 		if free < r.needed {
-			return fmt.Errorf("%s has %d MiB free, expected at least %d; free space or use a larger disk", r.path, free>>20, r.needed>>20)
+			return fmt.Errorf("%s has %d MiB free, expected at least %d; free up space or use a larger disk", r.path, free>>20, r.needed>>20)
 		}
 		if free < r.advised {
-			h.Log.Warn("little space", "path", r.path, "freeMiB", free>>20, "advisedMiB", r.advised>>20)
+			h.Log.Warn("low disk space", "path", r.path, "freeMiB", free>>20, "advisedMiB", r.advised>>20)
 		}
 	}
 	return nil

@@ -53,7 +53,7 @@ func ContainerdConfig(runc, sandbox string, extra map[string]map[string]any) ([]
 	}
 	body, err := encodeTOML(map[string]any{"version": 3, "plugins": plugins})
 	if err != nil {
-		return nil, fmt.Errorf("encoding containerd's configuration: spec.containerd.extra: %w", err)
+		return nil, fmt.Errorf("encoding the containerd configuration: spec.containerd.extra: %w", err)
 	}
 	return append([]byte("# Written by muster. Changes belong into spec.containerd.extra of the cluster file.\n"), body...), nil
 }
@@ -103,7 +103,7 @@ func (h *Host) startContainerd(ctx context.Context, sandbox string) error {
 const socketDeadline = 30 * time.Second
 
 func (h *Host) waitSocket(ctx context.Context) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, socketDeadline, fmt.Errorf("not within %s", socketDeadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, socketDeadline, fmt.Errorf("timed out after %s", socketDeadline))
 	defer cancel()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -115,7 +115,7 @@ func (h *Host) waitSocket(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("containerd is running, but does not answer at %s: %w: %w; see journalctl -u containerd", layout.Containerd, context.Cause(ctx), err)
+			return fmt.Errorf("containerd is running, but is not responding at %s: %w: %w; see journalctl -u containerd", layout.Containerd, context.Cause(ctx), err)
 		case <-tick.C:
 		}
 	}
@@ -126,10 +126,10 @@ func (h *Host) waitSocket(ctx context.Context) error {
 func (h *Host) checkCRI(ctx context.Context) error {
 	out, err := h.Run(ctx, h.Prefix.Bin()+"/ctr", "--address", h.path(layout.Containerd), "plugins", "list")
 	if err != nil {
-		return fmt.Errorf("asking containerd for its plugins: %w", err)
+		return fmt.Errorf("listing containerd plugins: %w", err)
 	}
 	if err := checkCRIStatus(out); err != nil {
-		return fmt.Errorf("containerd: %w; see journalctl -u containerd, and spec.containerd.extra if it is set", err)
+		return fmt.Errorf("containerd: %w; see journalctl -u containerd, and check spec.containerd.extra if it is set", err)
 	}
 	return nil
 }
@@ -142,11 +142,11 @@ func checkCRIStatus(table []byte) error {
 			continue
 		}
 		if status := f[len(f)-1]; status != "ok" {
-			return fmt.Errorf("its CRI plugin has the status %q, expected \"ok\"", status)
+			return fmt.Errorf("CRI plugin status is %q, expected \"ok\"", status)
 		}
 		return nil
 	}
-	return errors.New("it has no CRI plugin (io.containerd.grpc.v1 cri)")
+	return errors.New("CRI plugin not found (io.containerd.grpc.v1 cri)")
 }
 
 // missingImages are those of want that containerd's namespace k8s.io lacks.
@@ -164,5 +164,5 @@ func pauseImage(images []string) (string, error) {
 			return i, nil
 		}
 	}
-	return "", fmt.Errorf("kubeadm lists no pause image among %v; use the kubeadm of spec.kubernetes.version", images)
+	return "", fmt.Errorf("no pause image found in kubeadm's image list %v; use a kubeadm that matches spec.kubernetes.version", images)
 }

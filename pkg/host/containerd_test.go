@@ -16,7 +16,7 @@ func TestNoSocketWithinTheDeadline(t *testing.T) {
 	h, _ := setUp(t)
 	synctest.Test(t, func(t *testing.T) {
 		err := h.waitSocket(t.Context())
-		if err == nil || !strings.Contains(err.Error(), "does not answer at /run/containerd/containerd.sock: not within 30s") {
+		if err == nil || !strings.Contains(err.Error(), "is not responding at /run/containerd/containerd.sock: timed out after 30s") {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -33,7 +33,7 @@ func (c Containers) Began(ctx context.Context, name string) (time.Time, error) {
 	}
 	var info struct{ CreatedAt time.Time }
 	if err := json.Unmarshal(out, &info); err != nil {
-		return time.Time{}, fmt.Errorf("reading what containerd says of container %s: %w", id, err)
+		return time.Time{}, fmt.Errorf("parsing containerd's information for container %s: %w", id, err)
 	}
 	return info.CreatedAt, nil
 }
@@ -57,7 +57,7 @@ func (c Containers) Halt(ctx context.Context, name string, grace time.Duration) 
 	for began := time.Now(); ; <-look.C {
 		id, err := c.running(ctx, name)
 		if err != nil {
-			return fmt.Errorf("ending %s: %w", name, err)
+			return fmt.Errorf("stopping %s: %w", name, err)
 		}
 		if id == "" {
 			return nil
@@ -120,7 +120,7 @@ func (c Containers) running(ctx context.Context, name string) (string, error) {
 func (c Containers) ctr(ctx context.Context, args ...string) ([]byte, error) {
 	out, err := c.Run(ctx, c.Prefix.Bin()+"/ctr", append([]string{"--address", filepath.Join(c.Root, layout.Containerd), "--namespace", "k8s.io"}, args...)...)
 	if err != nil {
-		return nil, fmt.Errorf("asking containerd: %w", err)
+		return nil, fmt.Errorf("querying containerd: %w", err)
 	}
 	return out, nil
 }

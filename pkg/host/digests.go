@@ -23,7 +23,7 @@ func (h *Host) nameByDigest(ctx context.Context) error {
 		}
 		out, err := ctr("list")
 		if err != nil {
-			return fmt.Errorf("asking containerd for its images: %w", err)
+			return fmt.Errorf("listing containerd images: %w", err)
 		}
 		want, pinned := "sha256:"+p.For(h.Arch).SHA256, image.Registry+"/"+image.Repository+"@sha256:"+p.For(h.Arch).SHA256
 		var names []string // of what has that digest
@@ -36,7 +36,7 @@ func (h *Host) nameByDigest(ctx context.Context) error {
 			continue
 		}
 		if _, err := ctr("tag", "--local", image.String(), pinned); err != nil {
-			return fmt.Errorf("naming the image %s by its digest: %w", image, err)
+			return fmt.Errorf("tagging image %s with its digest: %w", image, err)
 		}
 	}
 	return nil

@@ -108,7 +108,7 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 		now.Step = s.name
 		report(now)
 		if err := s.do(ctx); err != nil {
-			return fmt.Errorf("preparing this server, %s: %w", s.name, err)
+			return fmt.Errorf("preparing this server (%s): %w", s.name, err)
 		}
 	}
 	now.Step = ""

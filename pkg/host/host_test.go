@@ -252,20 +252,20 @@ func TestPrepareSaysWhy(t *testing.T) {
 				_ = os.Remove(m.path("/usr/local/bin/kubelet"))
 				_ = os.Remove(m.path("/opt/cni/bin/loopback"))
 			},
-			[]string{"the image lacks /usr/local/bin/kubelet, /opt/cni/bin/loopback", "userdata lock", "bootstrap bake"},
+			[]string{"the image does not contain /usr/local/bin/kubelet, /opt/cni/bin/loopback", "userdata lock", "bootstrap bake"},
 		},
 		"flannel's plugins are missing": {
 			func(h *Host, m *machine) {
 				h.Cluster.Spec.Network.PodNetwork = cluster.PodNetworkFlannel
 				m.lay("/opt/cni/bin/bridge", "")
 			},
-			[]string{"the image lacks /opt/cni/bin/host-local, /opt/cni/bin/portmap; pin them"},
+			[]string{"the image does not contain /opt/cni/bin/host-local, /opt/cni/bin/portmap; pin them"},
 		},
 		"not executable":  {func(h *Host, m *machine) { _ = os.Chmod(m.path(layout.Local.Runc()), 0o644) }, []string{"/usr/local/sbin/runc is not an executable file"}},
-		"another version": {func(h *Host, m *machine) { m.kubeadm = "v1.35.8" }, []string{"kubeadm is v1.35.8, the cluster file says v1.36.3 (spec.kubernetes.version)"}},
+		"another version": {func(h *Host, m *machine) { m.kubeadm = "v1.35.8" }, []string{"kubeadm is v1.35.8, but spec.kubernetes.version is v1.36.3"}},
 		"no space":        {func(h *Host, m *machine) { m.free = 100 << 20 }, []string{"/var/lib/etcd has 100 MiB free, expected at least 512"}},
-		"swap":            {func(h *Host, m *machine) { m.lay("/proc/swaps", "Filename Type\n/dev/sda2 partition\n") }, []string{"swap is on (/dev/sda2)", "swapoff -a", "failSwapOn: false"}},
-		"an old kernel":   {func(h *Host, m *machine) { m.lay("/proc/sys/kernel/osrelease", "5.10.0-28-amd64\n") }, []string{"the kernel is 5.10.0-28-amd64, and kube-proxy requires 5.13", "kubeProxy.mode: iptables"}},
+		"swap":            {func(h *Host, m *machine) { m.lay("/proc/swaps", "Filename Type\n/dev/sda2 partition\n") }, []string{"swap is enabled (/dev/sda2)", "swapoff -a", "failSwapOn: false"}},
+		"an old kernel":   {func(h *Host, m *machine) { m.lay("/proc/sys/kernel/osrelease", "5.10.0-28-amd64\n") }, []string{"the kernel is 5.10.0-28-amd64, but kube-proxy requires 5.13", "kubeProxy.mode: iptables"}},
 		"cgroup v1": {
 			func(h *Host, m *machine) {
 				_ = os.Remove(m.path("/sys/fs/cgroup/cgroup.controllers"))
@@ -273,15 +273,15 @@ func TestPrepareSaysWhy(t *testing.T) {
 			},
 			[]string{"cgroup v1", "systemd.unified_cgroup_hierarchy=1"},
 		},
-		"no losetup": {func(h *Host, m *machine) { _ = os.Remove(m.path("/usr/sbin/losetup")) }, []string{"requires the program losetup"}},
+		"no losetup": {func(h *Host, m *machine) { _ = os.Remove(m.path("/usr/sbin/losetup")) }, []string{"losetup not found, but kubeadm requires it"}},
 		"a small control plane": {
 			func(h *Host, m *machine) {
 				h.MayLead = func() bool { return true }
 				m.lay("/proc/meminfo", "MemTotal:        1008544 kB\n")
 			},
-			[]string{"984 MiB of memory, and a control plane needs 1700", "spec.servers.eligible"},
+			[]string{"984 MiB of memory, but a control plane requires 1700", "spec.servers.eligible"},
 		},
-		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"no overlay file system", "CONFIG_OVERLAY_FS"}},
+		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"does not support the overlay file system", "CONFIG_OVERLAY_FS"}},
 		"no forwarding": {
 			func(h *Host, m *machine) {
 				m.deaf = true
@@ -292,10 +292,10 @@ func TestPrepareSaysWhy(t *testing.T) {
 			},
 			[]string{`net.ipv4.ip_forward is "", expected "1"`, "sysctl -w net.ipv4.ip_forward=1"},
 		},
-		"no CRI": {func(h *Host, m *machine) { m.plugins = "TYPE ID PLATFORMS STATUS\n" }, []string{"no CRI plugin", "journalctl -u containerd"}},
+		"no CRI": {func(h *Host, m *machine) { m.plugins = "TYPE ID PLATFORMS STATUS\n" }, []string{"CRI plugin not found", "journalctl -u containerd"}},
 		"CRI in error": {func(h *Host, m *machine) {
 			m.plugins = strings.Replace(goodPlugins, "cri                      -                 ok", "cri - error", 1)
-		}, []string{`the status "error"`}},
+		}, []string{`status is "error"`}},
 		"bad extra": {
 			func(h *Host, m *machine) {
 				h.Cluster.Spec.Containerd.Extra = map[string]map[string]any{"x": {"y": nil}}

@@ -110,7 +110,7 @@ func (h *Host) installArtefacts(ctx context.Context, report func(member.Fetching
 			continue
 		}
 		if len(h.filesOf(p.Name)) == 0 {
-			return fmt.Errorf("the lock file pins %q, which this agent cannot install: render with the userdata of the same release", p.Name)
+			return fmt.Errorf("the lock file pins %q, which this agent cannot install: render the user-data with userdata from the same release as the agent", p.Name)
 		}
 		there, err := h.isInstalled(ctx, p, record)
 		if err != nil {
@@ -164,11 +164,11 @@ func (h *Host) isInstalled(ctx context.Context, p cluster.Pin, record installed)
 	}
 	out, err := h.Run(ctx, h.Prefix.Bin()+"/"+p.Name, "--version")
 	if err != nil {
-		h.Log.Info("the image's program does not run and is replaced by the pinned one", "artefact", p.Name, "error", err)
+		h.Log.Info("the preinstalled binary fails to run; replacing it with the pinned one", "artifact", p.Name, "error", err)
 		return false, nil
 	}
 	if have := strings.TrimSpace(string(out)); !slices.Contains(strings.Fields(have), p.Version) {
-		h.Log.Info("the image's program is of another version and is replaced by the pinned one", "artefact", p.Name, "is", have, "pinned", p.Version)
+		h.Log.Info("the preinstalled binary has a different version; replacing it with the pinned one", "artifact", p.Name, "is", have, "pinned", p.Version)
 		return false, nil
 	}
 	return true, nil
@@ -202,13 +202,13 @@ func (h *Host) install(ctx context.Context, p cluster.Pin, record installed) err
 	}
 	for _, f := range h.filesOf(p.Name) {
 		if !h.exists(f) {
-			return fmt.Errorf("the artifact %s (sha256 %s) does not contain %s: the lock file pins something else under this name", p.Name, p.For(h.Arch).SHA256, path.Base(f))
+			return fmt.Errorf("artifact %s (sha256 %s) does not contain %s: the lock file pins the wrong file under this name", p.Name, p.For(h.Arch).SHA256, path.Base(f))
 		}
 	}
 	if own := "/usr/bin/" + p.Name; p.Name == "containerd" && h.exists(own) {
-		h.Log.Info("the distribution's containerd stays installed and is not used", "path", own)
+		h.Log.Info("the distribution's containerd remains installed but is not used", "path", own)
 	}
-	h.Log.Info("installed", "artefact", p.Name, "version", p.Version)
+	h.Log.Info("installed", "artifact", p.Name, "version", p.Version)
 	return h.remember(record, p)
 }
 
@@ -224,10 +224,10 @@ func (h *Host) checkUnpacked(pins []cluster.Pin) error {
 	}
 	free, err := h.Free(h.existingParent(h.Prefix.Bin()))
 	if err != nil {
-		return fmt.Errorf("asking for the space at %s: %w", h.Prefix.Bin(), err)
+		return fmt.Errorf("checking free space on %s: %w", h.Prefix.Bin(), err)
 	}
 	if free < need {
-		return fmt.Errorf("%s has %d MiB free, expected at least %d for the files in the lock file; free space or use a larger disk", h.Prefix.Bin(), free>>20, need>>20)
+		return fmt.Errorf("%s has %d MiB free, expected at least %d for the files in the lock file; free up space or use a larger disk", h.Prefix.Bin(), free>>20, need>>20)
 	}
 	return nil
 }
@@ -257,7 +257,7 @@ func (h *Host) importMissing(ctx context.Context, want []string) error {
 		return err
 	}
 	if len(missing) > 0 {
-		h.Log.Info("images will be pulled from their registry; an image with them baked in, or an archive in spec.artifacts.images, starts sooner", "missing", strings.Join(missing, " "))
+		h.Log.Info("images will be pulled from their registry; for a faster start, bake them into the OS image or add an archive to spec.artifacts.images", "missing", strings.Join(missing, " "))
 	}
 	return h.nameByDigest(ctx)
 }
@@ -270,7 +270,7 @@ func (h *Host) importImages(ctx context.Context, from interface {
 		return fmt.Errorf("importing %s: %w", p.Name, err)
 	}
 	if _, err := h.Run(ctx, h.Prefix.Bin()+"/ctr", "--address", h.path(layout.Containerd), "--namespace", "k8s.io", "images", "import", "--local", file); err != nil {
-		return fmt.Errorf("importing the archive of images %s: %w; it must come from ctr images export or docker save", p.Name, err)
+		return fmt.Errorf("importing image archive %s: %w; the archive must be created by ctr images export or docker save", p.Name, err)
 	}
 	h.Log.Info("imported", "images", p.Name)
 	return nil
@@ -280,7 +280,7 @@ func (h *Host) importImages(ctx context.Context, from interface {
 func (h *Host) missing(ctx context.Context, want []string) ([]string, error) {
 	out, err := h.Run(ctx, h.Prefix.Bin()+"/ctr", "--address", h.path(layout.Containerd), "--namespace", "k8s.io", "images", "list", "--quiet")
 	if err != nil {
-		return nil, fmt.Errorf("asking containerd for its images: %w", err)
+		return nil, fmt.Errorf("listing containerd images: %w", err)
 	}
 	return missingImages(want, out), nil
 }

@@ -225,7 +225,7 @@ func TestKeepsWhatTheImageHas(t *testing.T) {
 	if diff := cmp.Diff([]string{"containerd", "kubectl"}, a.installed); diff != "" {
 		t.Error(diff)
 	}
-	for _, want := range []string{"of another version and is replaced by the pinned one", "1.6.20~ds1", "the distribution's containerd stays installed and is not used"} {
+	for _, want := range []string{"has a different version; replacing it with the pinned one", "1.6.20~ds1", "the distribution's containerd remains installed but is not used"} {
 		if !strings.Contains(m.log.String(), want) {
 			t.Errorf("the journal does not say %q:\n%s", want, m.log.String())
 		}
@@ -269,9 +269,9 @@ func TestInstallSaysWhy(t *testing.T) {
 		spoil func(h *Host, m *machine, a *mirror)
 		want  string
 	}{
-		"mirrors":   {func(_ *Host, _ *machine, a *mirror) { a.fail = errors.New("runc cannot be had") }, "preparing this server, artefacts: runc cannot be had"},
+		"mirrors":   {func(_ *Host, _ *machine, a *mirror) { a.fail = errors.New("runc cannot be had") }, "preparing this server (artefacts): runc cannot be had"},
 		"space":     {func(h *Host, _ *machine, _ *mirror) { h.Cluster.Lock[1].AMD64.Size = 30 << 30 }, "/usr/local/bin has 102400 MiB free, expected at least 122880"},
-		"a mistake": {func(_ *Host, _ *machine, a *mirror) { a.files["kubelet"] = []string{"kubelet.txt"} }, "does not contain kubelet: the lock file pins something else under this name"},
+		"a mistake": {func(_ *Host, _ *machine, a *mirror) { a.files["kubelet"] = []string{"kubelet.txt"} }, "does not contain kubelet: the lock file pins the wrong file under this name"},
 		"a stranger": {func(h *Host, _ *machine, _ *mirror) {
 			h.Cluster.Lock = append(h.Cluster.Lock, cluster.Pin{Name: "kubernetes-the-hard-way"})
 		}, `pins "kubernetes-the-hard-way", which this agent cannot install`},

@@ -29,21 +29,21 @@ type sysctl struct {
 
 func sysctls(ipv6 bool) []sysctl {
 	s := []sysctl{
-		{"net.ipv4.ip_forward", "1", "pods are behind this server; kubeadm's preflight checks it", true},
-		{"net.ipv4.conf.all.rp_filter", "2", "answers to an Elastic IP may leave by another link than the request came in", false},
-		{"net.bridge.bridge-nf-call-iptables", "1", "Services reach pods on the same bridge", false},
-		{"net.bridge.bridge-nf-call-ip6tables", "1", "as above", false},
-		{"fs.inotify.max_user_instances", "8192", "kubelet, containerd and every pod watch files; 128 is too few", false},
-		{"fs.inotify.max_user_watches", "524288", "as above", false},
+		{"net.ipv4.ip_forward", "1", "needed to route pod traffic; checked by kubeadm preflight", true},
+		{"net.ipv4.conf.all.rp_filter", "2", "replies from an Elastic IP may leave through a different interface than the request", false},
+		{"net.bridge.bridge-nf-call-iptables", "1", "needed for Services to reach pods on the same bridge", false},
+		{"net.bridge.bridge-nf-call-ip6tables", "1", "needed for IPv6 Services to reach pods on the same bridge", false},
+		{"fs.inotify.max_user_instances", "8192", "the kubelet, containerd and pods watch files; the default of 128 is too low", false},
+		{"fs.inotify.max_user_watches", "524288", "the kubelet, containerd and pods watch many files", false},
 	}
 	if ipv6 {
 		s = append(s,
 			sysctl{"net.ipv6.conf.all.forwarding", "1", "pods have IPv6 addresses", true},
-			sysctl{"net.ipv6.conf.default.forwarding", "1", "kubeadm's preflight looks at this one", true},
+			sysctl{"net.ipv6.conf.default.forwarding", "1", "checked by kubeadm preflight", true},
 			// A forwarding server ignores router advertisements otherwise, and loses
 			// its default route when that came by one.
-			sysctl{"net.ipv6.conf.all.accept_ra", "2", "a default route that was advertised stays", false},
-			sysctl{"net.ipv6.conf.default.accept_ra", "2", "as above", false},
+			sysctl{"net.ipv6.conf.all.accept_ra", "2", "keeps a default route learned from router advertisements", false},
+			sysctl{"net.ipv6.conf.default.accept_ra", "2", "keeps a default route learned from router advertisements", false},
 		)
 	}
 	return s
@@ -72,7 +72,7 @@ func (h *Host) tuneKernel(ctx context.Context) error {
 		return nil
 	}
 	if err := h.Units.Restart(ctx, unitSysctl); err != nil {
-		h.Log.Warn("systemd did not apply all kernel settings", "unit", unitSysctl, "error", err)
+		h.Log.Warn("systemd did not apply all sysctls", "unit", unitSysctl, "error", err)
 	}
 	for _, s := range settings {
 		if h.isSet(s) {
@@ -83,9 +83,9 @@ func (h *Host) tuneKernel(ctx context.Context) error {
 			continue
 		}
 		if s.needed {
-			return fmt.Errorf("the kernel setting %s is %q, expected %q (%s), and cannot be set: %w; set it by hand: sysctl -w %s=%s", s.key, h.sysctl(s.key), s.value, s.why, err, s.key, s.value)
+			return fmt.Errorf("sysctl %s is %q, expected %q (%s), and cannot be set: %w; set it manually: sysctl -w %s=%s", s.key, h.sysctl(s.key), s.value, s.why, err, s.key, s.value)
 		}
-		h.Log.Warn("a kernel setting differs and cannot be set", "key", s.key, "value", h.sysctl(s.key), "expected", s.value, "why", s.why)
+		h.Log.Warn("cannot set a sysctl to the required value", "key", s.key, "value", h.sysctl(s.key), "expected", s.value, "why", s.why)
 	}
 	return nil
 }
@@ -124,10 +124,10 @@ func (h *Host) loadModules(ctx context.Context) error {
 		h.Log.Warn("systemd did not load all kernel modules", "unit", unitModules, "error", err)
 	}
 	if !h.hasOverlay() {
-		return fmt.Errorf("the kernel has no overlay file system (/proc/filesystems), and the module overlay could not be loaded: containerd keeps images on it; use a kernel with CONFIG_OVERLAY_FS")
+		return fmt.Errorf("the kernel does not support the overlay file system (/proc/filesystems), which containerd needs for images, and the overlay module could not be loaded; use a kernel with CONFIG_OVERLAY_FS")
 	}
 	if !h.hasBridgeFilter() {
-		h.Log.Warn("the kernel module br_netfilter is missing: CNI plugins with a bridge, such as flannel, need it", "module", "br_netfilter")
+		h.Log.Warn("the br_netfilter kernel module is missing; bridge-based CNI plugins such as flannel require it", "module", "br_netfilter")
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (h *Host) checkSwap() error {
 		return nil // a kernel without CONFIG_SWAP
 	}
 	if err != nil {
-		return fmt.Errorf("looking for swap: %w", err)
+		return fmt.Errorf("checking for swap: %w", err)
 	}
 	var on []string
 	for i, line := range strings.Split(strings.TrimSpace(string(data)), "\n") {
@@ -162,7 +162,7 @@ func (h *Host) checkSwap() error {
 	if len(on) == 0 {
 		return nil
 	}
-	return fmt.Errorf("swap is on (%s), and the kubelet does not start with it: run swapoff -a and remove it from /etc/fstab (a swap partition also needs systemctl mask NAME.swap), or set spec.kubernetes.kubelet.failSwapOn: false", strings.Join(on, ", "))
+	return fmt.Errorf("swap is enabled (%s), which prevents the kubelet from starting: run swapoff -a and remove it from /etc/fstab (for a swap partition, also run systemctl mask NAME.swap), or set spec.kubernetes.kubelet.failSwapOn: false", strings.Join(on, ", "))
 }
 
 func (h *Host) exists(path string) bool {

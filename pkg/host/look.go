@@ -23,9 +23,9 @@ func (h *Host) Look() (all []member.Check) {
 		all = append(all, c)
 	}
 	for _, c := range [][2]string{
-		{"kernel", g.release}, {"cgroup", map[bool]string{true: "version 1, which the cluster file allows", false: "version 2"}[g.cgroupV1]},
-		{"cgroup-controllers", "none is missing"}, {"programs", "kubeadm finds cp, losetup and mount"},
-		{"processors", fmt.Sprint(g.cpus)}, {"memory", fmt.Sprint(g.memory, " MiB")}, {"swap", "off, or allowed"},
+		{"kernel", g.release}, {"cgroup", map[bool]string{true: "version 1 (allowed by the cluster file)", false: "version 2"}[g.cgroupV1]},
+		{"cgroup-controllers", "all present"}, {"programs", "cp, losetup and mount found"},
+		{"processors", fmt.Sprint(g.cpus)}, {"memory", fmt.Sprint(g.memory, " MiB")}, {"swap", "disabled, or allowed by the cluster file"},
 	} {
 		add(c[0], member.CheckFail, failed[c[0]], c[1])
 	}
@@ -35,7 +35,7 @@ func (h *Host) Look() (all []member.Check) {
 		}
 		return fmt.Errorf(format, args...)
 	}
-	const loads = "the module %s is not loaded: run modprobe %[1]s; the agent does that when it starts"
+	const loads = "module %s is not loaded: run modprobe %[1]s (the agent also loads it at startup)"
 	add("module-overlay", member.CheckWarn, unless(h.hasOverlay(), loads, "overlay"), "loaded")
 	add("module-br-netfilter", member.CheckWarn, unless(h.hasBridgeFilter(), loads, "br_netfilter"), "loaded")
 	var differ []string
@@ -44,15 +44,15 @@ func (h *Host) Look() (all []member.Check) {
 			differ = append(differ, s.key+"="+s.value)
 		}
 	}
-	add("kernel-settings", member.CheckWarn, unless(differ == nil, "some are not as muster wants them: run sysctl -w %s", strings.Join(differ, " ")), "as the agent sets them")
+	add("kernel-settings", member.CheckWarn, unless(differ == nil, "some sysctls differ from the required values: run sysctl -w %s", strings.Join(differ, " ")), "all sysctls have the required values")
 	for _, r := range diskSpace {
 		name := "space-" + r.path[strings.LastIndex(r.path, "/")+1:]
 		free, err := h.Free(h.existingParent(r.path))
 		state := map[bool]string{true: member.CheckFail, false: member.CheckWarn}[free < r.needed]
-		add(name, state, errors.Join(err, unless(free >= r.advised, "%s has %d MiB free; it needs %d, and %d are advised: free space, or use a larger disk", r.path, free>>20, r.needed>>20, r.advised>>20)), fmt.Sprint(free>>20, " MiB free"))
+		add(name, state, errors.Join(err, unless(free >= r.advised, "%s has %d MiB free (%d required, %d recommended): free up space or use a larger disk", r.path, free>>20, r.needed>>20, r.advised>>20)), fmt.Sprint(free>>20, " MiB free"))
 	}
 	reason := RebootReason(h.Root, time.Now())
-	add("reboot", member.CheckWarn, unless(reason == "", "the operating system asks for one: %s", reason), "none is needed")
+	add("reboot", member.CheckWarn, unless(reason == "", "the operating system requires a reboot: %s", reason), "not required")
 	return all
 }
 

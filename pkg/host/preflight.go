@@ -76,28 +76,28 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 	}
 	refuse := func(check, format string, args ...any) { failed(check, fmt.Errorf(format, args...)) }
 	if allowed, said := k.Kubelet["failCgroupV1"].(bool); g.cgroupV1 && !older(k.Version, 1, 35) && (!said || allowed || !ignored(systemVerification)) {
-		refuse("cgroup", "the kernel runs with cgroup v1, which Kubernetes refuses since 1.35: boot it with systemd.unified_cgroup_hierarchy=1, or set both spec.kubernetes.kubelet.failCgroupV1: false and spec.kubernetes.ignorePreflightErrors: [SystemVerification]")
+		refuse("cgroup", "the kernel is using cgroup v1, which Kubernetes 1.35 and later rejects: boot with systemd.unified_cgroup_hierarchy=1, or set both spec.kubernetes.kubelet.failCgroupV1: false and spec.kubernetes.ignorePreflightErrors: [SystemVerification]")
 	}
 	if g.controllers != nil && !ignored(systemVerification) {
 		for _, need := range []string{"cpu", "cpuset", "memory", "pids"} {
 			if !slices.Contains(g.controllers, need) {
-				refuse("cgroup-controllers", "the kernel has no cgroup controller %s, which kubeadm requires: remove cgroup_disable=%s from its command line, or use a kernel that has it", need, need)
+				refuse("cgroup-controllers", "cgroup controller %s is missing, but kubeadm requires it: remove cgroup_disable=%s from the kernel command line, or use a kernel that supports it", need, need)
 			}
 		}
 	}
 	if proxyMode(k) == "nftables" && older(g.release, 5, 13) {
-		refuse("kernel", "the kernel is %s, and kube-proxy requires 5.13 or later for its nftables mode: use a newer one, or set spec.kubernetes.kubeProxy.mode: iptables", g.release)
+		refuse("kernel", "the kernel is %s, but kube-proxy requires 5.13 or later in nftables mode: upgrade the kernel, or set spec.kubernetes.kubeProxy.mode: iptables", g.release)
 	}
 	for _, name := range g.programs {
 		if !ignored("FileExisting-" + name) {
-			refuse("programs", "kubeadm requires the program %s: install it", name)
+			refuse("programs", "%s not found, but kubeadm requires it: install it", name)
 		}
 	}
 	if g.controlPlane && g.cpus < minControlPlaneCPU && !ignored("NumCPU") {
-		refuse("processors", "this server has %d processor, and a control plane needs %d: use a larger one, or leave it out of spec.servers.eligible", g.cpus, minControlPlaneCPU)
+		refuse("processors", "this server has %d CPU, but a control plane requires %d: use a larger server, or exclude this one from spec.servers.eligible", g.cpus, minControlPlaneCPU)
 	}
 	if g.controlPlane && g.memory > 0 && g.memory < minControlPlaneMiB && !ignored("Mem") {
-		refuse("memory", "this server has %d MiB of memory, and a control plane needs %d: use a larger one, or leave it out of spec.servers.eligible", g.memory, minControlPlaneMiB)
+		refuse("memory", "this server has %d MiB of memory, but a control plane requires %d: use a larger server, or exclude this one from spec.servers.eligible", g.memory, minControlPlaneMiB)
 	}
 }
 

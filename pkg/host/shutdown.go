@@ -107,11 +107,11 @@ func (c container) end(ctx context.Context, log *slog.Logger) {
 	}
 	if err != nil {
 		if !errors.Is(err, os.ErrProcessDone) {
-			log.Warn("cannot be told to end", "error", err)
+			log.Warn("cannot send SIGTERM", "error", err)
 		}
 		return
 	}
-	log.Info("told to end", "grace", c.grace)
+	log.Info("sent SIGTERM", "grace", c.grace)
 	began, look := time.Now(), time.NewTicker(100*time.Millisecond)
 	defer look.Stop()
 	for p.Signal(syscall.Signal(0)) == nil {
@@ -125,5 +125,5 @@ func (c container) end(ctx context.Context, log *slog.Logger) {
 		case <-look.C:
 		}
 	}
-	log.Info("ended", "after", time.Since(began).Round(100*time.Millisecond))
+	log.Info("stopped", "after", time.Since(began).Round(100*time.Millisecond))
 }

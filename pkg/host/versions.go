@@ -68,10 +68,10 @@ func (v Versions) checkRoom(u plan.Upgrade) error {
 	}
 	free, err := v.Free(v.existingParent(layout.Versions))
 	if err != nil {
-		return fmt.Errorf("asking for the space at %s: %w", layout.Versions, err)
+		return fmt.Errorf("checking free space on %s: %w", layout.Versions, err)
 	}
 	if need += room; free < need {
-		return fmt.Errorf("%s has %d MiB free, expected at least %d to fetch Kubernetes %s; free space or use a larger disk", layout.Versions, free>>20, need>>20, u.Version)
+		return fmt.Errorf("%s has %d MiB free, expected at least %d to download Kubernetes %s; free up space or use a larger disk", layout.Versions, free>>20, need>>20, u.Version)
 	}
 	return nil
 }
@@ -157,10 +157,10 @@ func (v Versions) fetchImages(ctx context.Context, u plan.Upgrade) error {
 	const images = "/var/lib/containerd"
 	free, err := v.Free(v.existingParent(images))
 	if err != nil {
-		return fmt.Errorf("asking for the space at %s: %w", images, err)
+		return fmt.Errorf("checking free space on %s: %w", images, err)
 	}
 	if free < imagesNeed {
-		return fmt.Errorf("%s has %d MiB free, expected at least %d for the images of Kubernetes %s; free space or use a larger disk", images, free>>20, imagesNeed>>20, u.Version)
+		return fmt.Errorf("%s has %d MiB free, expected at least %d for the Kubernetes %s images; free up space or use a larger disk", images, free>>20, imagesNeed>>20, u.Version)
 	}
 	for _, p := range u.Pins {
 		if !isImages(p) {
@@ -175,7 +175,7 @@ func (v Versions) fetchImages(ctx context.Context, u plan.Upgrade) error {
 	}
 	for _, image := range missing {
 		if err := (Containers{v.Prefix, v.Run, v.Root}).pull(ctx, image); err != nil {
-			return fmt.Errorf("%s cannot be pulled; with an archive of it in spec.artifacts.images no registry is needed: %w", image, err)
+			return fmt.Errorf("cannot pull %s (to avoid the registry, add an image archive to spec.artifacts.images): %w", image, err)
 		}
 		v.Log.Info("pulled", "image", image)
 	}

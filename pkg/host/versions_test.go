@@ -154,7 +154,7 @@ func TestVersionsNeedRoom(t *testing.T) {
 	v := newVersioned(t)
 	v.machine.free = room
 	err := v.Fetch(t.Context(), v.order("v1.36.8"))
-	if want := "/var/lib/muster/kubernetes has 64 MiB free, expected at least 64 to fetch Kubernetes v1.36.8; free space or use a larger disk"; err == nil || err.Error() != want {
+	if want := "/var/lib/muster/kubernetes has 64 MiB free, expected at least 64 to download Kubernetes v1.36.8; free up space or use a larger disk"; err == nil || err.Error() != want {
 		t.Errorf("%v, want %s", err, want)
 	}
 	if v.exists(layout.Versions) {
@@ -162,7 +162,7 @@ func TestVersionsNeedRoom(t *testing.T) {
 	}
 	v.machine.free = room + 1<<20
 	err = v.Fetch(t.Context(), v.order("v1.36.8"))
-	if err == nil || !strings.Contains(err.Error(), "/var/lib/containerd has 65 MiB free, expected at least 1024 for the images of Kubernetes v1.36.8") {
+	if err == nil || !strings.Contains(err.Error(), "/var/lib/containerd has 65 MiB free, expected at least 1024 for the Kubernetes v1.36.8 images") {
 		t.Error(err)
 	}
 }

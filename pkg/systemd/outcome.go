@@ -56,22 +56,22 @@ func (o Outcome) ExitStatus() int {
 func (o Outcome) err() error {
 	switch {
 	case o.LoadState == "not-found":
-		return fmt.Errorf("the unit does not exist; it should come with the image or the agent")
+		return fmt.Errorf("unit not found; it should have been installed by the image or the agent")
 	case o.LoadState == "masked":
-		return fmt.Errorf("the unit is masked; systemctl unmask %s", o.Unit)
+		return fmt.Errorf("the unit is masked; run systemctl unmask %s", o.Unit)
 	case o.Job == "assert" || !o.Assert && o.Job != "done":
-		return fmt.Errorf("an Assert…= of the unit failed (systemctl status %s)", o.Unit)
+		return fmt.Errorf("a unit assertion (Assert…=) failed (see systemctl status %s)", o.Unit)
 	case o.Result == "exec-condition":
 		if o.Failed != nil {
-			return fmt.Errorf("%w: its ExecCondition %s exited with %d", ErrSkipped, o.Failed.Path, o.Failed.Status)
+			return fmt.Errorf("%w: ExecCondition %s exited with %d", ErrSkipped, o.Failed.Path, o.Failed.Status)
 		}
-		return fmt.Errorf("%w: its ExecCondition", ErrSkipped)
+		return fmt.Errorf("%w: ExecCondition failed", ErrSkipped)
 	case !o.Condition && !o.Active():
-		return fmt.Errorf("%w: a Condition…= is not met (systemctl status %s)", ErrSkipped, o.Unit)
+		return fmt.Errorf("%w: a Condition…= is not met (see systemctl status %s)", ErrSkipped, o.Unit)
 	case o.Job == "dependency":
-		return fmt.Errorf("a unit that it requires failed (systemctl list-dependencies %s)", o.Unit)
+		return fmt.Errorf("a required unit failed (see systemctl list-dependencies %s)", o.Unit)
 	case o.Job == "canceled":
-		return fmt.Errorf("the job was cancelled by another one, such as a stop by hand or a shutdown")
+		return fmt.Errorf("the job was cancelled by another job, such as a manual stop or a shutdown")
 	case o.ActiveState == "failed" || o.Job == "failed" || o.Job == "timeout" || o.Result != "success":
 		return o.failure()
 	}
@@ -81,11 +81,11 @@ func (o Outcome) err() error {
 func (o Outcome) failure() error {
 	switch {
 	case o.Failed != nil && o.Failed.Signal:
-		return fmt.Errorf("%s was killed by signal %d (result %s); if memory ran out, journalctl -k shows it", o.Failed.Path, o.Failed.Status, o.Result)
+		return fmt.Errorf("%s was killed by signal %d (result %s); check journalctl -k for an out-of-memory kill", o.Failed.Path, o.Failed.Status, o.Result)
 	case o.Failed != nil:
 		return fmt.Errorf("%s exited with %d (result %s)", o.Failed.Path, o.Failed.Status, o.Result)
 	case o.Result == "timeout":
-		return fmt.Errorf("it did not start within the unit's TimeoutStartSec (result timeout); journalctl -u %s shows how far it came", o.Unit)
+		return fmt.Errorf("the unit did not start within its TimeoutStartSec (result timeout); see journalctl -u %s", o.Unit)
 	}
 	return fmt.Errorf("the main process exited with %d (result %s)", o.ExecMainStatus, o.Result)
 }
@@ -160,7 +160,7 @@ type Failure struct {
 func (f *Failure) Error() string {
 	s := fmt.Sprintf("%s %s: %v", f.verb, f.Outcome.Unit, f.cause)
 	if len(f.Journal) > 0 {
-		s += "; its last log lines:\n  " + strings.Join(f.Journal, "\n  ")
+		s += "; last log lines:\n  " + strings.Join(f.Journal, "\n  ")
 	}
 	return s
 }

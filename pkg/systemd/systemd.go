@@ -107,7 +107,7 @@ func (m *Manager) Install(ctx context.Context, files map[string][]byte) (changed
 			return changed, fmt.Errorf("reading the installed unit: %w", err)
 		}
 		if err := m.write(path, files[name], 0o644); err != nil {
-			return changed, fmt.Errorf("installing the unit %s: %w", name, err)
+			return changed, fmt.Errorf("installing unit %s: %w", name, err)
 		}
 		changed = append(changed, name)
 	}
@@ -130,7 +130,7 @@ func (m *Manager) stale(ctx context.Context, files map[string][]byte) (bool, err
 	// A question about any other unit would have systemd read it, to forget it again.
 	inMemory, err := c.ListUnitsByPatternsContext(ctx, nil, slices.Sorted(maps.Keys(files)))
 	if err != nil {
-		return false, fmt.Errorf("asking systemd which units it has read: %w", err)
+		return false, fmt.Errorf("listing loaded systemd units: %w", err)
 	}
 	for _, u := range inMemory {
 		o, err := m.State(ctx, u.Name)
@@ -150,7 +150,7 @@ func (m *Manager) reload(ctx context.Context) error {
 		return err
 	}
 	if err := c.ReloadContext(ctx); err != nil {
-		return fmt.Errorf("reloading systemd's units (daemon-reload): %w", err)
+		return fmt.Errorf("reloading systemd units (daemon-reload): %w", err)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func (m *Manager) Enable(ctx context.Context, units ...string) error {
 
 // ErrSkipped is wrapped by Start when the unit did not run because a condition of
 // its own did not hold: a Condition…= or its ExecCondition=.
-var ErrSkipped = errors.New("skipped by a condition of the unit")
+var ErrSkipped = errors.New("skipped by a unit condition")
 
 // Start starts a unit and waits until it is up (or, for a oneshot, has ended). A
 // start that is under way already is waited for. A failed start is a *Failure: it
@@ -201,7 +201,7 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 		return fmt.Errorf("stopping %s: %w", unit, err)
 	}
 	if result != "done" && result != "" {
-		return fmt.Errorf("stopping %s: systemd's job ended as %q, expected \"done\" (systemctl status %s)", unit, result, unit)
+		return fmt.Errorf("stopping %s: the systemd job finished with result %q, expected \"done\" (see systemctl status %s)", unit, result, unit)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (m *Manager) State(ctx context.Context, unit string) (Outcome, error) {
 	}
 	p, err := c.GetAllPropertiesContext(ctx, unit)
 	if err != nil {
-		return Outcome{}, fmt.Errorf("asking systemd for the state of %s: %w", unit, err)
+		return Outcome{}, fmt.Errorf("getting the state of %s from systemd: %w", unit, err)
 	}
 	return outcome(unit, p), nil
 }
@@ -279,7 +279,7 @@ func (m *Manager) wait(ctx context.Context, c bus, unit string, job jobFunc) (st
 		case result := <-done:
 			return result, nil
 		case <-ctx.Done():
-			return "", fmt.Errorf("systemd's job %d is not finished: %w; it goes on, see systemctl list-jobs and journalctl -u %s", id, context.Cause(ctx), unit)
+			return "", fmt.Errorf("systemd job %d has not finished: %w; it is still running (see systemctl list-jobs and journalctl -u %s)", id, context.Cause(ctx), unit)
 		case <-tick.C:
 			o, err := m.State(ctx, unit)
 			if err == nil && o.JobID != uint32(id) {

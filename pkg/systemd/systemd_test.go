@@ -92,11 +92,11 @@ func suite(t *testing.T, m *Manager) {
 		{unit: "ok"},
 		{unit: "ok"}, // again: nothing to do
 		{unit: "once"},
-		{unit: "fence", want: "exited with 78 (result exit-code); its last log lines:\n  this server holds no GO", status: 78},
+		{unit: "fence", want: "exited with 78 (result exit-code); last log lines:\n  this server holds no GO", status: 78},
 		{unit: "main", want: "the main process exited with 3 (result exit-code)", status: 3},
-		{unit: "skip", want: "skipped by a condition of the unit: its ExecCondition /bin/sh exited with 78", status: 78, skipped: true},
+		{unit: "skip", want: "skipped by a unit condition: ExecCondition /bin/sh exited with 78", status: 78, skipped: true},
 		{unit: "condition", want: "a Condition…= is not met", skipped: true},
-		{unit: "assert", want: "an Assert…= of the unit failed"},
+		{unit: "assert", want: "a unit assertion (Assert…=) failed"},
 	} {
 		err := m.Start(ctx, name(row.unit))
 		var f *Failure

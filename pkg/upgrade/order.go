@@ -59,10 +59,10 @@ func Read(path string) (*Order, error) {
 		err = json.Unmarshal(data, &o)
 	}
 	if err == nil && o.Version != orderVersion {
-		err = fmt.Errorf("it has version %d, this agent knows version %d", o.Version, orderVersion)
+		err = fmt.Errorf("found version %d, but this agent supports version %d", o.Version, orderVersion)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the state of the agent's upgrade in %s: %w; remove it, and compare sha256sum $(command -v bootstrap) with /etc/muster/fetch.env", path, err)
+		return nil, fmt.Errorf("reading the agent upgrade state in %s: %w; remove the file, and compare sha256sum $(command -v bootstrap) with /etc/muster/fetch.env", path, err)
 	}
 	return &o, nil
 }
@@ -76,7 +76,7 @@ func (o Order) Write(path string, write WriteFile) error {
 	o.Version = orderVersion
 	data, err := json.Marshal(o)
 	if err != nil {
-		return fmt.Errorf("encoding the state of the agent's upgrade: %w", err)
+		return fmt.Errorf("encoding the agent upgrade state: %w", err)
 	}
 	return write(path, append(data, '\n'), 0o600)
 }

@@ -72,13 +72,13 @@ func (e Exchange) Run(ctx context.Context) error {
 		}
 		if err != nil {
 			o.Why = err.Error()
-			e.Log.Warn("the new agent does not work", "stage", o.Stage, "sha256", o.To, "error", err)
+			e.Log.Warn("the new agent failed", "stage", o.Stage, "sha256", o.To, "error", err)
 		}
 		o.Stage, o.Since = next, e.Now()
 		if err := o.Write(e.Path, e.Write); err != nil {
 			return err
 		}
-		e.Log.Info("exchange of agents", "stage", o.Stage, "from", o.From, "to", o.To)
+		e.Log.Info("agent upgrade", "stage", o.Stage, "from", o.From, "to", o.To)
 	}
 	return nil
 }
@@ -101,16 +101,16 @@ func (e Exchange) step(ctx context.Context, o Order) (Stage, error) {
 		}
 		return Directory, nil
 	case Directory:
-		ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("not within %s", deadline))
+		ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("timed out after %s", deadline))
 		defer cancel()
 		if err := e.Units.RestartDirectory(ctx); err != nil {
-			return RollBack, fmt.Errorf("the directory does not start with the new agent: %w", err)
+			return RollBack, fmt.Errorf("the directory failed to start with the new agent: %w", err)
 		}
 		return Kept, nil
 	case RollBack:
 		return e.rollBack(ctx, o)
 	}
-	return RolledBack, fmt.Errorf("the agent's upgrade is at the unknown stage %q", o.Stage)
+	return RolledBack, fmt.Errorf("unknown agent upgrade stage %q", o.Stage)
 }
 
 // check makes sure, before anything is changed, that there is a way back, and that
@@ -121,15 +121,15 @@ func (e Exchange) check(ctx context.Context, o Order) error {
 		return fmt.Errorf("a rollback would be impossible: %w", err)
 	}
 	if sum != o.From {
-		return fmt.Errorf("a rollback would be impossible: %s has sha256 %s, expected %s; copy the running agent, %s, to that name", e.Former, sum, o.From, e.Program)
+		return fmt.Errorf("a rollback would be impossible: %s has sha256 %s, expected %s; copy the running agent, %s, to that path", e.Former, sum, o.From, e.Program)
 	}
 	if err := e.stage(filepath.Join(e.Candidates, o.To), o.To); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, tryDeadline, fmt.Errorf("not within %s", tryDeadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, tryDeadline, fmt.Errorf("timed out after %s", tryDeadline))
 	defer cancel()
 	if err := e.Try(ctx, e.Part); err != nil {
-		return errors.Join(fmt.Errorf("it does not run on this server: %w", err), os.Remove(e.Part))
+		return errors.Join(fmt.Errorf("the new agent cannot run on this server: %w", err), os.Remove(e.Part))
 	}
 	return nil
 }
@@ -178,14 +178,14 @@ func (e Exchange) stage(from, sum string) (err error) {
 
 // trial starts the new agent and waits until it is ready, and stays so.
 func (e Exchange) trial(ctx context.Context, sum string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("it was not ready within %s", deadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("the new agent was not ready within %s", deadline))
 	defer cancel()
 	if err := e.Units.RestartAgent(ctx); err != nil {
 		return err
 	}
 	runs := map[string]bool{}
 	var since time.Time
-	why := errors.New("it did not answer")
+	why := errors.New("the agent did not respond")
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()
 	for {
@@ -194,19 +194,19 @@ func (e Exchange) trial(ctx context.Context, sum string) error {
 			runs[run], since = true, time.Time{}
 		}
 		if failed {
-			return errors.New("it exited, and systemd does not restart it; see journalctl -u muster")
+			return errors.New("the new agent exited and systemd is not restarting it; see journalctl -u muster")
 		}
 		if len(runs) > maxCrashes {
-			return fmt.Errorf("it exited %d times; see journalctl -u muster", len(runs)-1)
+			return fmt.Errorf("the new agent exited %d times; see journalctl -u muster", len(runs)-1)
 		}
 		have, ready, err := e.Agent(ctx)
 		switch {
 		case err != nil:
 			since, why = time.Time{}, err
 		case have != sum:
-			since, why = time.Time{}, fmt.Errorf("the agent that answers has sha256 %s", have)
+			since, why = time.Time{}, fmt.Errorf("the running agent has sha256 %s", have)
 		case !ready:
-			since, why = time.Time{}, errors.New("this server does not become ready with it")
+			since, why = time.Time{}, errors.New("this server did not become ready")
 		case since.IsZero():
 			since = e.Now()
 		case e.Now().Sub(since) >= steadyFor:
@@ -226,13 +226,13 @@ func (e Exchange) rollBack(ctx context.Context, o Order) (Stage, error) {
 	if err := e.install(e.Former, o.From, o.FormerEnv); err != nil {
 		return RollBack, fmt.Errorf("rolling back to the old agent: %w", err)
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("not within %s", deadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, deadline, fmt.Errorf("timed out after %s", deadline))
 	defer cancel()
 	if err := e.Units.RestartAgent(ctx); err != nil {
-		e.Log.Error("the old agent does not start", "error", err)
+		e.Log.Error("the old agent failed to start", "error", err)
 	}
 	if err := e.Units.RestartDirectory(ctx); err != nil {
-		e.Log.Error("the directory does not start with the old agent", "error", err)
+		e.Log.Error("the directory failed to start with the old agent", "error", err)
 	}
 	return RolledBack, nil
 }

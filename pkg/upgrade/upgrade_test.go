@@ -180,12 +180,12 @@ func TestExchange(t *testing.T) {
 		{"good", func(*server) {}, Kept, "", nil, steadyFor + pollEvery},
 		{"good, a worker", func(s *server) { s.directory = "" }, Kept, "", []string{"agent: the new agent"}, steadyFor + pollEvery},
 		{"good, and slow", func(s *server) { s.readyAfter = time.Minute }, Kept, "", nil, time.Minute + steadyFor + pollEvery},
-		{"it does not run", func(s *server) { s.refuses = true }, RolledBack, "it does not run on this server: the new agent: exec format error", []string{}, 0},
+		{"it does not run", func(s *server) { s.refuses = true }, RolledBack, "the new agent cannot run on this server: the new agent: exec format error", []string{}, 0},
 		{"it ends with 1", func(s *server) { s.failsToStart = true }, RollBack, "the main process ended with 1; its last log lines: no such flag", nil, 0},
-		{"it is never ready", func(s *server) { s.readyAfter = -1 }, RollBack, "it was not ready within 3m0s: this server does not become ready with it", nil, deadline},
-		{"it is not started again", func(s *server) { s.failed = true }, RollBack, "systemd does not restart it", nil, 0},
-		{"it crashes again and again", func(s *server) { s.crashesEvery = 6 * time.Second }, RollBack, "it exited 3 times", nil, 20 * time.Second},
-		{"its directory does not answer", func(s *server) { s.directoryBreaks = true }, RollBack, "the directory does not start with the new agent: not within 3m0s", nil, steadyFor + pollEvery + deadline},
+		{"it is never ready", func(s *server) { s.readyAfter = -1 }, RollBack, "the new agent was not ready within 3m0s: this server did not become ready", nil, deadline},
+		{"it is not started again", func(s *server) { s.failed = true }, RollBack, "systemd is not restarting it", nil, 0},
+		{"it crashes again and again", func(s *server) { s.crashesEvery = 6 * time.Second }, RollBack, "the new agent exited 3 times", nil, 20 * time.Second},
+		{"its directory does not answer", func(s *server) { s.directoryBreaks = true }, RollBack, "the directory failed to start with the new agent: timed out after 3m0s", nil, steadyFor + pollEvery + deadline},
 		{"there is no way back", func(s *server) { s.put("bootstrap.former", "another") }, RolledBack, "a rollback would be impossible", []string{}, 0},
 		{"the new one is torn", func(s *server) { s.put(hashOf(newProgram), "the new ag") }, RolledBack, "the disk is faulty", []string{}, 0},
 	} {
@@ -305,7 +305,7 @@ func TestNoOrder(t *testing.T) {
 		t.Errorf("%v, restarts %q", err, s.restarts)
 	}
 	s.put("order", `{"version":2}`)
-	if err := s.exchange().Run(t.Context()); err == nil || !strings.Contains(err.Error(), "it has version 2, this agent knows version 1; remove it") {
+	if err := s.exchange().Run(t.Context()); err == nil || !strings.Contains(err.Error(), "found version 2, but this agent supports version 1; remove the file") {
 		t.Errorf("an order of another version: %v", err)
 	}
 }

@@ -140,7 +140,7 @@ func (a *announcer) start(ctx context.Context, p plan.Announcement) error {
 	a.log.Info("BGP sessions configured", "as", p.AS, "router_id", p.RouterID, "peers", len(p.Peers))
 	for _, prefix := range p.Prefixes {
 		if !slices.ContainsFunc(p.Peers, func(peer plan.Peer) bool { return peer.Address.Is4() == prefix.Addr().Is4() }) {
-			a.log.Warn("no router of this address family hears of a prefix; bgp_neighbors of the metadata lacks one", "prefix", prefix)
+			a.log.Warn("no router for this prefix's address family; add one to bgp_neighbors in the metadata", "prefix", prefix)
 		}
 	}
 	return a.update(ctx)
@@ -170,7 +170,7 @@ func (a *announcer) watchHealth(ctx context.Context, p plan.Announcement) (stop 
 // error that there is no speaker any more.
 func (a *announcer) reload(ctx context.Context, file string) (p plan.Announcement, changed bool, err error) {
 	if p, err = ReadPlan(file); err != nil {
-		a.log.Error("plan not taken, the last one stays", "err", err)
+		a.log.Error("cannot load the new plan; keeping the previous one", "err", err)
 		return p, false, nil
 	}
 	a.mu.Lock()
@@ -206,7 +206,7 @@ func (a *announcer) stop(ctx context.Context) {
 		return
 	}
 	if err := a.speaker.announce(context.WithoutCancel(ctx), nil); err != nil {
-		a.log.Error("closing the sessions without a withdrawal", "err", err)
+		a.log.Error("cannot withdraw routes before closing the sessions", "err", err)
 	}
 	a.speaker.stop()
 	a.speaker = nil
@@ -247,7 +247,7 @@ func (a *announcer) withhold(ctx context.Context, p netip.Prefix, held bool) err
 
 func (a *announcer) updateLogged(ctx context.Context) {
 	if err := a.update(ctx); err != nil {
-		a.log.Error("announcement not changed", "err", err)
+		a.log.Error("cannot update the announced routes", "err", err)
 	}
 }
 

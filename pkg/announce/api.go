@@ -19,7 +19,7 @@ const (
 )
 
 // service has no codes of errors: the speaker gives its reasons in plain text.
-var service = ipc.Service{Away: errors.New("no answer"), Units: []string{"muster-announce"}, MaxAnswer: maxBody}
+var service = ipc.Service{Away: errors.New("no response"), Units: []string{"muster-announce"}, MaxAnswer: maxBody}
 
 // withholdRequest is the body of POST /v1/withhold.
 type withholdRequest struct {
@@ -31,7 +31,7 @@ type withholdRequest struct {
 // source address keep each other's sessions down without a word.
 func listen(ctx context.Context, path string) (net.Listener, error) {
 	if ipc.Answers(ctx, path) {
-		return nil, fmt.Errorf("another speaker answers on %s: stop it first", path)
+		return nil, fmt.Errorf("another speaker is listening on %s: stop it first", path)
 	}
 	return ipc.Listen(path)
 }
@@ -80,7 +80,7 @@ func NewClient(socket string) *Client { return &Client{service.Client(socket)} }
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	var st Status
 	if err := c.ipc.Get(ctx, pathStatus, &st); err != nil {
-		return Status{}, fmt.Errorf("ask the BGP speaker for its status: %w", err)
+		return Status{}, fmt.Errorf("get the BGP speaker status: %w", err)
 	}
 	return st, nil
 }
@@ -91,7 +91,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // restarts.
 func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) error {
 	if err := c.ipc.Post(ctx, pathWithhold, withholdRequest{Prefix: p, Withheld: withheld}, nil); err != nil {
-		return fmt.Errorf("withhold %s (%t) at the BGP speaker: %w", p, withheld, err)
+		return fmt.Errorf("withhold %s (%t) on the BGP speaker: %w", p, withheld, err)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) er
 // call returns.
 func (c *Client) Reload(ctx context.Context) error {
 	if err := c.ipc.Post(ctx, pathReload, nil, nil); err != nil {
-		return fmt.Errorf("have the BGP speaker read its plan again: %w", err)
+		return fmt.Errorf("reload the BGP speaker's plan: %w", err)
 	}
 	return nil
 }

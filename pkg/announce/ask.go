@@ -30,7 +30,7 @@ const (
 )
 
 // errTaken says that the router refuses nothing now.
-var errTaken = errors.New("the router takes the session")
+var errTaken = errors.New("the router accepted the session")
 
 // askWhy finds out what a router says to our OPEN message, since GoBGP drops the code of
 // a notification that comes before the session is up. It ends when the session is no
@@ -94,13 +94,13 @@ func ask(ctx context.Context, peer plan.Peer, as uint32, id netip.Addr) (notific
 	}
 	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(peer.Address, bgp.BGP_PORT).String())
 	if err != nil {
-		return notification{}, fmt.Errorf("ask %s why it refuses the session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probe %s for the reason it rejects the session: %w", peer.Address, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	note, err := converse(conn, peer, as, id)
 	if err != nil {
-		return notification{}, fmt.Errorf("ask %s why it refuses the session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probe %s for the reason it rejects the session: %w", peer.Address, err)
 	}
 	return note, nil
 }
@@ -186,7 +186,7 @@ func hear(r io.Reader) (*bgp.BGPMessage, error) {
 	}
 	length := int(binary.BigEndian.Uint16(b[16:])) // after the marker (RFC 4271, 4.1)
 	if length < bgp.BGP_HEADER_LENGTH || length > len(b) {
-		return nil, fmt.Errorf("a message of %d bytes, expected %d to %d", length, bgp.BGP_HEADER_LENGTH, len(b))
+		return nil, fmt.Errorf("message is %d bytes long, expected %d to %d", length, bgp.BGP_HEADER_LENGTH, len(b))
 	}
 	if _, err := io.ReadFull(r, b[bgp.BGP_HEADER_LENGTH:length]); err != nil {
 		return nil, err

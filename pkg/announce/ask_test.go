@@ -32,7 +32,7 @@ func TestConverse(t *testing.T) {
 		{"refused after its own", "fc00::e", 4200000000, []*bgp.BGPMessage{open, refused}, "", badAS, ""},
 		{"taken", "169.254.255.1", 65000, []*bgp.BGPMessage{open, keepalive}, "", notification{}, errTaken.Error()},
 		{"closed", "169.254.255.1", 65000, nil, "", notification{}, io.EOF.Error()},
-		{"no BGP", "169.254.255.1", 65000, nil, "HTTP/1.1 400 Bad Re", notification{}, "bytes, expected 19 to 4096"},
+		{"no BGP", "169.254.255.1", 65000, nil, "HTTP/1.1 400 Bad Re", notification{}, "bytes long, expected 19 to 4096"},
 	} {
 		here, there := net.Pipe()
 		done := make(chan error, 1)

@@ -57,23 +57,23 @@ func reason(p plan.Peer, f facts) string {
 	}
 	switch {
 	case !f.sourceHere:
-		return fmt.Sprintf("the source %s is on no interface of this server; the metadata names another address than the network service has set: correct one of them", p.Source)
+		return fmt.Sprintf("source address %s is not assigned to any interface on this server; the metadata and the network configuration disagree: correct one of them", p.Source)
 	case errors.Is(f.routeErr, unix.ENETUNREACH) || errors.Is(f.routeErr, unix.EHOSTUNREACH) || has("network is unreachable"):
-		return fmt.Sprintf("no route to %s; the agent adds one through the private gateway, see its log", p.Address)
+		return fmt.Sprintf("no route to %s; the agent should add one through the private gateway (see journalctl -u muster)", p.Address)
 	case f.note != notification{}:
 		return noteReason(p, f)
 	case has("connection refused"):
-		return fmt.Sprintf("%s refuses the connection to port 179: no BGP there, or not for %s", p.Address, p.Source)
+		return fmt.Sprintf("%s refused the connection to port 179: BGP is not running on the router, or is not configured for %s", p.Address, p.Source)
 	case has("no route to host"):
-		return fmt.Sprintf("no router on the way to %s delivers packets there", p.Address)
+		return fmt.Sprintf("%s is unreachable (no route to host)", p.Address)
 	case f.routeSrc.IsValid() && f.routeSrc != p.Source:
-		return fmt.Sprintf("the way to %s is not the private one: the kernel would send from %s, the router expects %s; the route through the private gateway is missing", p.Address, f.routeSrc, p.Source)
+		return fmt.Sprintf("the route to %s does not use the private network: the kernel would send from %s, but the router expects %s; the route through the private gateway is missing", p.Address, f.routeSrc, p.Source)
 	case has("i/o timeout", "deadline exceeded"):
 		return silenceReason(p, f)
 	case f.dialErr != "":
-		return fmt.Sprintf("the connection to %s ended: %s", p.Address, f.dialErr)
+		return fmt.Sprintf("the connection to %s failed: %s", p.Address, f.dialErr)
 	}
-	return fmt.Sprintf("not up yet; the first try comes within %d s", connectRetry)
+	return fmt.Sprintf("not up yet; the first connection attempt starts within %d s", connectRetry)
 }
 
 // noteReason says what a NOTIFICATION means. A wrong AS number ends a session
@@ -83,19 +83,19 @@ func noteReason(p plan.Peer, f facts) string {
 	code := bgp.NewNotificationErrorCode(f.note.code, f.note.subcode)
 	switch {
 	case f.note.untold && f.note.code == 0:
-		return fmt.Sprintf("AS mismatch suspected: %s answers the OPEN message with a notification, as it does when it knows this server by another AS number than %d (customer_as of the metadata); its log has the code", p.Address, f.as)
+		return fmt.Sprintf("AS mismatch suspected: %s replied to the OPEN message with a notification, and may expect an AS number other than %d for this server (customer_as in the metadata); see the router's log for the error code", p.Address, f.as)
 	case f.note.sent && f.note.code == bgp.BGP_ERROR_HOLD_TIMER_EXPIRED:
-		return fmt.Sprintf("%s has stopped answering (hold timer expired): it is off, or packets are lost", p.Address)
+		return fmt.Sprintf("%s stopped responding (hold timer expired): the router is down, or packets are being dropped", p.Address)
 	case badAS && f.note.sent:
-		return fmt.Sprintf("AS mismatch: %s has another AS number than %d, which the metadata gives it (peer_as): correct it at the router or at the provider", p.Address, p.AS)
+		return fmt.Sprintf("AS mismatch: the AS number of %s is not %d (peer_as in the metadata): correct it on the router or with the provider", p.Address, p.AS)
 	case badAS:
-		return fmt.Sprintf("AS mismatch: %s knows this server by another AS number than %d (customer_as of the metadata): correct it at the router or at the provider", p.Address, f.as)
+		return fmt.Sprintf("AS mismatch: %s expects an AS number other than %d for this server (customer_as in the metadata): correct it on the router or with the provider", p.Address, f.as)
 	case !f.note.sent && f.note.code == bgp.BGP_ERROR_CEASE && f.note.subcode == bgp.BGP_ERROR_SUB_MAXIMUM_NUMBER_OF_PREFIXES_REACHED:
-		return fmt.Sprintf("%s takes fewer prefixes than this server announces, and ended the session: set network.bgp.maxPrefixes to what it takes; some routers must be reset at the provider, too", p.Address)
+		return fmt.Sprintf("%s closed the session because this server exceeded its prefix limit: set network.bgp.maxPrefixes to the router's limit; some routers must also be reset by the provider", p.Address)
 	case f.note.sent:
-		return fmt.Sprintf("this server ended the session with %s with the notification %s", p.Address, code)
+		return fmt.Sprintf("this server closed the session with %s (notification: %s)", p.Address, code)
 	}
-	return fmt.Sprintf("%s ended the session with the notification %s", p.Address, code)
+	return fmt.Sprintf("%s closed the session (notification: %s)", p.Address, code)
 }
 
 // silenceReason is for a dial that had no answer. TCP MD5 drops without a word,
@@ -104,15 +104,15 @@ func noteReason(p plan.Peer, f facts) string {
 func silenceReason(p plan.Peer, f facts) string {
 	switch {
 	case p.Password != "" && f.md5.wrong > 0:
-		return fmt.Sprintf("%s signs with another MD5 password: the kernel dropped %d segments (TcpExtTCPMD5Failure); compare the passwords at both ends", p.Address, f.md5.wrong)
+		return fmt.Sprintf("%s uses a different MD5 password: the kernel dropped %d segments (TcpExtTCPMD5Failure); compare the passwords at both ends", p.Address, f.md5.wrong)
 	case p.Password != "" && f.md5.missing > 0:
-		return fmt.Sprintf("%s answers without MD5: no BGP listens there, or it has no MD5 password for %s; the kernel dropped %d segments (TcpExtTCPMD5NotFound)", p.Address, p.Source, f.md5.missing)
+		return fmt.Sprintf("%s responds without MD5: BGP is not running on the router, or it has no MD5 password for %s; the kernel dropped %d segments (TcpExtTCPMD5NotFound)", p.Address, p.Source, f.md5.missing)
 	case p.Password == "" && f.md5.unexpected > 0:
-		return fmt.Sprintf("%s answers with MD5, and the metadata has no password: the kernel dropped %d segments (TcpExtTCPMD5Unexpected)", p.Address, f.md5.unexpected)
+		return fmt.Sprintf("%s responds with MD5, but the metadata has no password: the kernel dropped %d segments (TcpExtTCPMD5Unexpected)", p.Address, f.md5.unexpected)
 	}
-	what := "the router does not know this server, asks for an MD5 password, or packets are lost"
+	what := "the router is not configured for this server, the router requires an MD5 password, or packets are being dropped"
 	if p.Password != "" {
-		what = "a wrong MD5 password looks like that, as does a router that does not know this server, or where no BGP listens"
+		what = "the MD5 password is wrong, the router is not configured for this server, or BGP is not running on the router"
 	}
-	return fmt.Sprintf("no answer from %s port 179 to %s: %s", p.Address, p.Source, what)
+	return fmt.Sprintf("no response from %s port 179 to %s: %s", p.Address, p.Source, what)
 }

@@ -39,19 +39,19 @@ func TestDiagnosis(t *testing.T) {
 		edit       func(*serverConfig)
 		says       string
 	}{
-		{"wrong MD5 password", router, password("another"), "a wrong MD5 password looks like that"},
-		{"no MD5 password", router, password(""), "asks for an MD5 password"},
+		{"wrong MD5 password", router, password("another"), "the MD5 password is wrong"},
+		{"no MD5 password", router, password(""), "requires an MD5 password"},
 		{"the router does not know this AS", router, func(c *serverConfig) {
 			for i := range c.Device.BGPNeighbors {
 				c.Device.BGPNeighbors[i].CustomerAS = 65009
 			}
-		}, "AS mismatch: 169.254.255.1 knows this server by another AS number than 65009"},
+		}, "AS mismatch: 169.254.255.1 expects an AS number other than 65009"},
 		{"the router has another AS", router, func(c *serverConfig) { c.Device.BGPNeighbors[0].PeerAS = 65532 },
-			"AS mismatch: 169.254.255.1 has another AS number than 65532"},
+			"AS mismatch: the AS number of 169.254.255.1 is not 65532"},
 		{"no route", router, func(c *serverConfig) { c.NoRoutes = true }, "no route to 169.254.255.1"},
 		{"the public way", router, func(c *serverConfig) { c.NoRoutes, c.Public = true, true }, "the kernel would send from 147.75.9.1"},
-		{"nobody listens", deaf, nobody(""), "refuses the connection to port 179"},
-		{"nobody listens, with MD5", deaf, nobody("s3cret"), "or where no BGP listens"},
+		{"nobody listens", deaf, nobody(""), "refused the connection to port 179"},
+		{"nobody listens, with MD5", deaf, nobody("s3cret"), "or BGP is not running on the router"},
 	}
 	var servers []*testServer
 	for i, tc := range cases {

@@ -61,9 +61,9 @@ func (c conditions) due() (want []netip.Prefix, why []string) {
 // crowded is the reason of an address for which there is no room.
 func crowded(most, kept int) string {
 	if kept == 0 {
-		return fmt.Sprintf("routers take %d prefixes, and %d are announced", most, most)
+		return fmt.Sprintf("prefix limit reached: the routers accept %d, and %d are announced", most, most)
 	}
-	return fmt.Sprintf("routers take %d prefixes: %d are announced, and %d kept for Elastic IPs", most, most-kept, kept)
+	return fmt.Sprintf("prefix limit reached: the routers accept %d, with %d announced and %d reserved for Elastic IPs", most, most-kept, kept)
 }
 
 // against says what keeps the address of a Service back, apart from the number of
@@ -75,17 +75,17 @@ func (c conditions) against(s plan.ServiceAddress) string {
 	}
 	switch rest := c.past.rest(s.Prefix, c.now); {
 	case slices.Contains(c.plan.Prefixes, s.Prefix):
-		return "it is an Elastic IP of the control planes"
+		return "the address is a control plane Elastic IP"
 	case !slices.ContainsFunc(c.plan.Peers, func(p plan.Peer) bool { return p.Address.Is4() == s.Prefix.Addr().Is4() }):
-		return fmt.Sprintf("this server has no router for %s: bgp_neighbors of the metadata lacks one", family)
+		return fmt.Sprintf("this server has no %s router: add one to bgp_neighbors in the metadata", family)
 	case c.withheld[s.Prefix]:
-		return "withheld: this server leaves the cluster or is drained"
+		return "withheld: this server is leaving the cluster or is being drained"
 	case c.unready != "":
 		return c.unready
 	case s.HealthURL != "" && c.pods[s.HealthURL].against(s.HealthURL) != "":
 		return c.pods[s.HealthURL].against(s.HealthURL)
 	case rest > 0:
-		return fmt.Sprintf("it came and went %d times: announced again in %v", c.past[s.Prefix].withdrawn, rest.Round(time.Second))
+		return fmt.Sprintf("flapped %d times: will be announced again in %v", c.past[s.Prefix].withdrawn, rest.Round(time.Second))
 	}
 	return ""
 }

@@ -48,23 +48,23 @@ func TestDue(t *testing.T) {
 		}, []netip.Prefix{a, b, svc(2)}, []string{"withheld", ""}},
 		{"the limit counts each family, Elastic IPs first", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes = services(svc(1), svc(2), six), 3
-		}, []netip.Prefix{a, b, svc(1), six}, []string{"", "routers take 3 prefixes, and 3 are announced", ""}},
+		}, []netip.Prefix{a, b, svc(1), six}, []string{"", "prefix limit reached: the routers accept 3, and 3 are announced", ""}},
 		{"an Elastic IP keeps its place", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes, c.healthy = services(svc(1), svc(2)), 3, false
-		}, []netip.Prefix{svc(1)}, []string{"", "routers take 3 prefixes: 1 are announced, and 2 kept for Elastic IPs"}},
+		}, []netip.Prefix{svc(1)}, []string{"", "prefix limit reached: the routers accept 3, with 1 announced and 2 reserved for Elastic IPs"}},
 		{"a Service without a pod does not", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes = services(svc(1), svc(2)), 3
 			c.plan.Services[0].HealthURL = port
-		}, []netip.Prefix{a, b, svc(2)}, []string{"health port 31999 was not asked yet", ""}},
+		}, []netip.Prefix{a, b, svc(2)}, []string{"health port 31999 has not been probed yet", ""}},
 		{"two Services with one address count once", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes = services(svc(1), svc(1), svc(2)), 4
 		}, []netip.Prefix{a, b, svc(1), svc(2)}, []string{"", "", ""}},
-		{"no router of the family", func(c *conditions) { c.plan.Services, c.plan.Peers = services(six), c.plan.Peers[:1] }, both, []string{"no router for IPv6"}},
-		{"the Elastic IP as a Service", func(c *conditions) { c.plan.Services, c.healthy = services(a), false }, nil, []string{"Elastic IP of the control planes"}},
+		{"no router of the family", func(c *conditions) { c.plan.Services, c.plan.Peers = services(six), c.plan.Peers[:1] }, both, []string{"no IPv6 router"}},
+		{"the Elastic IP as a Service", func(c *conditions) { c.plan.Services, c.healthy = services(a), false }, nil, []string{"a control plane Elastic IP"}},
 		{"it rests", func(c *conditions) {
 			c.plan.Services = services(svc(1))
 			c.past = past{svc(1): {withdrawn: 3, last: now.Add(-3 * time.Second)}}
-		}, both, []string{"it came and went 3 times: announced again in 5s"}},
+		}, both, []string{"flapped 3 times: will be announced again in 5s"}},
 	} {
 		p := goodPlan()
 		p.Prefixes = both
@@ -89,15 +89,15 @@ func TestPodGate(t *testing.T) {
 		against string
 	}{
 		{"a pod", []answer{ready}, ""},
-		{"none", []answer{none}, "no ready pod on this server (health port 31999 answers 503)"},
+		{"none", []answer{none}, "no ready pod on this server (health port 31999 returned 503)"},
 		{"one refusal is borne", []answer{ready, none}, ""},
-		{"two are not", []answer{ready, none, none}, "answers 503"},
-		{"also with silence between", []answer{ready, none, silent, none}, "answers 503"},
+		{"two are not", []answer{ready, none, none}, "returned 503"},
+		{"also with silence between", []answer{ready, none, silent, none}, "returned 503"},
 		{"a pod between two refusals", []answer{ready, none, ready, none}, ""},
 		{"one 200 opens it again", []answer{ready, none, none, none, ready}, ""},
 		{"silence is borne", append([]answer{ready}, slices.Repeat([]answer{silent}, 29)...), ""},
-		{"for thirty seconds", append([]answer{ready}, slices.Repeat([]answer{silent}, 30)...), "health port 31999 of kube-proxy does not answer: connection refused"},
-		{"silence from the start", []answer{silent}, "does not answer"},
+		{"for thirty seconds", append([]answer{ready}, slices.Repeat([]answer{silent}, 30)...), "kube-proxy health port 31999 is not responding: connection refused"},
+		{"silence from the start", []answer{silent}, "is not responding"},
 		{"something else", []answer{{status: http.StatusNotFound}}, "health port 31999 answers 404, expected 200 or 503"},
 	} {
 		var g podGate

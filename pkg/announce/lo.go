@@ -29,7 +29,7 @@ func watchLo(ctx context.Context, log *slog.Logger, report func(map[netip.Prefix
 		if ctx.Err() != nil {
 			return
 		}
-		log.Warn("watching the addresses of lo failed, starting over", "err", err)
+		log.Warn("watching addresses on lo failed; retrying", "err", err)
 		select {
 		case <-ctx.Done():
 			return
@@ -69,7 +69,7 @@ func loAddresses() (map[netip.Prefix]bool, error) {
 	}
 	list, err := netlink.AddrList(lo, netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, fmt.Errorf("list the addresses of lo: %w", err)
+		return nil, fmt.Errorf("list addresses on lo: %w", err)
 	}
 	have := make(map[netip.Prefix]bool, len(list))
 	for _, a := range list {

@@ -17,9 +17,9 @@ import (
 // Errors that tell apart what a restart of the unit can help.
 var (
 	// ErrNoPlan: the agent has not written the plan yet; trying again helps.
-	ErrNoPlan = errors.New("the speaker's plan is not there yet")
+	ErrNoPlan = errors.New("the speaker plan does not exist yet")
 	// ErrPlan: the plan cannot work; only another plan helps.
-	ErrPlan = errors.New("the speaker's plan is wrong")
+	ErrPlan = errors.New("invalid speaker plan")
 )
 
 // maxPassword is TCP_MD5SIG_MAXKEYLEN (uapi/linux/tcp.h).
@@ -30,7 +30,7 @@ const maxPassword = 80
 func ReadPlan(file string) (plan.Announcement, error) {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return plan.Announcement{}, fmt.Errorf("%w: %s; the agent writes it where there is something to announce", ErrNoPlan, file)
+		return plan.Announcement{}, fmt.Errorf("%w: %s; the agent writes it when there is an address to announce", ErrNoPlan, file)
 	}
 	if err != nil {
 		return plan.Announcement{}, fmt.Errorf("%w: %w", ErrPlan, err)
@@ -86,17 +86,17 @@ func check(p plan.Announcement) error {
 	}
 	bad(p.Version == plan.AnnouncementVersion || p.Version == plan.ServicesVersion,
 		"version %d, expected %d or %d", p.Version, plan.AnnouncementVersion, plan.ServicesVersion)
-	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL in version %d, expected version %d", p.Version, plan.ServicesVersion)
+	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in version %d, but requires version %d", p.Version, plan.ServicesVersion)
 	bad(p.RouterID.Is4() && !p.RouterID.IsUnspecified(), "routerID %q, expected an IPv4 address", p.RouterID)
-	bad(p.AS != 0, "as 0, expected the number that the routers know this server by")
+	bad(p.AS != 0, "as is 0, expected this server's AS number")
 	bad(len(p.Peers) > 0, "no peers: the metadata has no bgp_neighbors for an address of this server")
 	seen := map[netip.Addr]bool{}
 	for _, peer := range p.Peers {
 		bad(peer.Address.IsValid() && peer.Source.IsValid() && peer.Address.Is4() == peer.Source.Is4(),
 			"peer %q with source %q, expected two addresses of one family", peer.Address, peer.Source)
-		bad(peer.AS != 0, "peer %q has as 0, expected the router's number", peer.Address)
-		bad(len(peer.Password) <= maxPassword, "the password for peer %q has %d bytes, TCP MD5 allows %d", peer.Address, len(peer.Password), maxPassword)
-		bad(!seen[peer.Address], "peer %q stands there twice", peer.Address)
+		bad(peer.AS != 0, "peer %q has as 0, expected the router's AS number", peer.Address)
+		bad(len(peer.Password) <= maxPassword, "the password for peer %q has %d bytes, but TCP MD5 allows at most %d", peer.Address, len(peer.Password), maxPassword)
+		bad(!seen[peer.Address], "peer %q is listed twice", peer.Address)
 		seen[peer.Address] = true
 	}
 	for _, prefix := range p.Prefixes {
@@ -109,8 +109,8 @@ func check(p plan.Announcement) error {
 	bad(is("https", p.ServiceURL) || p.ServiceURL == "" && len(p.Services) == 0, "serviceURL %q, expected https://ADDRESS:PORT/readyz", p.ServiceURL)
 	bad(p.HealthCA != "" || p.HealthURL == "" && p.ServiceURL == "", "healthCA is empty, expected the path of the cluster CA")
 	for _, s := range p.Services {
-		bad(s.Prefix.IsSingleIP(), "address %q of a Service, expected a /32 or /128", s.Prefix)
-		bad(is("http", s.HealthURL) || s.HealthURL == "", "healthURL %q of the Service at %s, expected http://ADDRESS:PORT/", s.HealthURL, s.Prefix)
+		bad(s.Prefix.IsSingleIP(), "Service address %q, expected a /32 or /128", s.Prefix)
+		bad(is("http", s.HealthURL) || s.HealthURL == "", "healthURL %q for the Service at %s, expected http://ADDRESS:PORT/", s.HealthURL, s.Prefix)
 	}
 	return errors.Join(errs...)
 }

@@ -72,11 +72,11 @@ func (g *podGate) against(healthURL string) string {
 	case g.open:
 		return ""
 	case g.last == answer{}:
-		return fmt.Sprintf("health port %s was not asked yet", port)
+		return fmt.Sprintf("health port %s has not been probed yet", port)
 	case g.last.err != nil:
-		return fmt.Sprintf("whether a ready pod is on this server is not known: health port %s of kube-proxy does not answer: %v", port, cause(g.last.err))
+		return fmt.Sprintf("cannot determine whether this server has a ready pod: kube-proxy health port %s is not responding: %v", port, cause(g.last.err))
 	case g.last.status == http.StatusServiceUnavailable:
-		return fmt.Sprintf("no ready pod on this server (health port %s answers 503)", port)
+		return fmt.Sprintf("no ready pod on this server (health port %s returned 503)", port)
 	}
-	return fmt.Sprintf("health port %s answers %d, expected 200 or 503", port, g.last.status)
+	return fmt.Sprintf("health port %s returned %d, expected 200 or 503", port, g.last.status)
 }

@@ -91,15 +91,15 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 		rest = p.ask(ctx, p.url+withoutEtcd)
 	}
 	if b := <-rest; b.status == http.StatusOK {
-		return EtcdOnly, "the API server is ready but for etcd"
+		return EtcdOnly, "the API server is ready except for its etcd check"
 	}
 	if timedOut {
-		return Failed, fmt.Sprintf("the API server gives no answer to %s within %v", p.url, probeTimeout)
+		return Failed, fmt.Sprintf("the API server did not respond to %s within %v", p.url, probeTimeout)
 	}
-	return Failed, fmt.Sprintf("the API server answers %s with status %d, expected 200", p.url, a.status)
+	return Failed, fmt.Sprintf("the API server responded to %s with status %d, expected 200", p.url, a.status)
 }
 
-const noAnswer = "the API server does not answer: %v; see crictl ps -a and journalctl -u kubelet"
+const noAnswer = "the API server is not responding: %v; see crictl ps -a and journalctl -u kubelet"
 
 func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
 	ctx, cancel := context.WithTimeout(ctx, aloneTimeout)
@@ -110,7 +110,7 @@ func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
 	case a.err != nil && !errors.Is(a.err, context.DeadlineExceeded):
 		return Failed, fmt.Sprintf(noAnswer, a.err)
 	}
-	return Busy, "the API server is slow or not ready; an Elastic IP that it has stays, as no other control plane could take it"
+	return Busy, "the API server is slow or not ready; this server keeps any Elastic IP it holds because no other control plane can take over"
 }
 
 // ask sends one request; its one answer comes at the latest when ctx ends.
@@ -146,9 +146,9 @@ func (p *Prober) once(ctx context.Context) error {
 	a := get(ctx, p.client, p.url)
 	switch {
 	case a.err != nil:
-		return fmt.Errorf("%s does not answer: %w", p.url, cause(a.err))
+		return fmt.Errorf("%s is not responding: %w", p.url, cause(a.err))
 	case a.status != http.StatusOK:
-		return fmt.Errorf("%s answers %d, expected 200", p.url, a.status)
+		return fmt.Errorf("%s returned %d, expected 200", p.url, a.status)
 	}
 	return nil
 }
@@ -166,7 +166,7 @@ func cause(err error) error {
 func (p *Prober) load() error {
 	info, err := os.Stat(p.caFile)
 	if err != nil {
-		return fmt.Errorf("the cluster CA is not there yet: %w", err)
+		return fmt.Errorf("the cluster CA does not exist yet: %w", err)
 	}
 	if p.loaded != nil && os.SameFile(p.loaded, info) && info.ModTime().Equal(p.loaded.ModTime()) && info.Size() == p.loaded.Size() {
 		return nil
@@ -177,7 +177,7 @@ func (p *Prober) load() error {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("read the cluster CA: %s holds no certificate in PEM form", p.caFile)
+		return fmt.Errorf("read the cluster CA: no PEM certificate found in %s", p.caFile)
 	}
 	p.Close()
 	p.client = &http.Client{Transport: &http.Transport{

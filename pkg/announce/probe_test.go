@@ -108,8 +108,8 @@ func TestProbe(t *testing.T) {
 		most   time.Duration
 	}{
 		{"200", apiServer{etcd: "ok", other: 200}, Ready, "", probeTimeout},
-		{"etcd failed", apiServer{etcd: "failed", other: 200}, EtcdOnly, "but for etcd", probeTimeout},
-		{"etcd's check blocks", apiServer{etcd: "blocks", other: 200}, EtcdOnly, "but for etcd", 2 * probeTimeout},
+		{"etcd failed", apiServer{etcd: "failed", other: 200}, EtcdOnly, "except for its etcd check", probeTimeout},
+		{"etcd's check blocks", apiServer{etcd: "blocks", other: 200}, EtcdOnly, "except for its etcd check", 2 * probeTimeout},
 		{"draining", apiServer{etcd: "ok", other: 500}, Failed, "status 500", probeTimeout},
 		{"etcd failed and draining", apiServer{etcd: "failed", other: 500}, Failed, "status 500", probeTimeout},
 		{"starting", apiServer{etcd: "ok", other: 403}, Failed, "status 403", probeTimeout},
@@ -139,7 +139,7 @@ func TestProbeSilent(t *testing.T) {
 	defer p.Close()
 	begin := time.Now()
 	got, why := p.Probe(t.Context())
-	if got != Failed || !strings.Contains(why, "no answer") {
+	if got != Failed || !strings.Contains(why, "did not respond") {
 		t.Errorf("verdict %d %q, want a failure without an answer", got, why)
 	}
 	if d := time.Since(begin); d > probeTimeout+500*time.Millisecond {
@@ -175,7 +175,7 @@ func TestProbeCA(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	expect("before kubeadm init", Failed, "not there yet")
+	expect("before kubeadm init", Failed, "does not exist yet")
 	write([]byte("no PEM"))
 	expect("no certificate", Failed, "PEM")
 	write(other)

@@ -25,7 +25,7 @@ const (
 )
 
 // notTried is why addresses of Services wait when the speaker starts.
-const notTried = "Services do not work on this server yet (not tried yet)"
+const notTried = "Services are not reachable from this server yet (not probed yet)"
 
 // readWorked returns why Services do not work on this server, as far as a speaker before
 // this one left word: kube-proxy's rules stay when it ends, so once a boot is enough.
@@ -75,13 +75,13 @@ func (a *announcer) tryServices(ctx context.Context, p plan.Announcement) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err != nil {
-		a.unready = fmt.Sprintf("Services do not work on this server yet (%v)", err)
+		a.unready = fmt.Sprintf("Services are not reachable from this server yet (%v)", err)
 		return false
 	}
 	a.unready = ""
-	a.log.Info("Services work on this server", "url", p.ServiceURL)
+	a.log.Info("Services are reachable from this server", "url", p.ServiceURL)
 	if err := os.WriteFile(a.worked, nil, 0o600); err != nil {
-		a.log.Warn("not noted that Services work: after a restart of the speaker their addresses wait until it has tried again", "err", err)
+		a.log.Warn("cannot record that Services are reachable; after a speaker restart, their addresses will not be announced until the next probe", "err", err)
 	}
 	return true
 }
@@ -131,7 +131,7 @@ func (a *announcer) setPods(ctx context.Context, answers map[string]answer) {
 	a.mu.Unlock()
 	switch changed, err := a.announce(ctx); {
 	case err != nil:
-		a.log.Error("announcement not changed", "err", err)
+		a.log.Error("cannot update the announced routes", "err", err)
 	case changed:
 		a.sayStatus(ctx)
 	}

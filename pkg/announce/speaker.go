@@ -69,7 +69,7 @@ func (s *speaker) configure(ctx context.Context, p plan.Announcement, log *slog.
 		},
 	}})
 	if err != nil {
-		return fmt.Errorf("start BGP with AS %d and router id %s: %w", p.AS, p.RouterID, err)
+		return fmt.Errorf("start BGP with AS %d and router ID %s: %w", p.AS, p.RouterID, err)
 	}
 	if err := s.acceptOwnOnly(ctx); err != nil {
 		return fmt.Errorf("set the import policy: %w", err)

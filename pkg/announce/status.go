@@ -44,7 +44,7 @@ func (c conditions) services(peers []member.PeerStatus) []ServiceStatus {
 		if st.Announced {
 			up, since := reach(peers, s.Prefix.Addr().Is6())
 			if st.Why = ""; !up {
-				st.Announced, st.Since, st.Why = false, since, "no BGP session is up that would carry it"
+				st.Announced, st.Since, st.Why = false, since, "no BGP session is established for this address family"
 			} else if since.After(st.Since) {
 				st.Since = since
 			}
@@ -80,7 +80,7 @@ func (s Status) sentence(elasticIPs bool) string {
 				out++
 			}
 		}
-		parts = append(parts, fmt.Sprintf("%d of %d addresses of Services announced", out, len(s.Services)))
+		parts = append(parts, fmt.Sprintf("%d of %d Service addresses announced", out, len(s.Services)))
 	}
 	up := 0
 	for _, p := range s.Peers {
@@ -102,9 +102,9 @@ func (s Status) elasticIPs() string {
 	case !s.Healthy && s.Health != "":
 		return "Elastic IP not announced: " + s.Health
 	case !s.Healthy:
-		return "Elastic IP not announced: the API server was not asked yet"
+		return "Elastic IP not announced: the API server has not been probed yet"
 	case len(s.Withheld) > 0:
-		return "Elastic IP not announced: the agent withholds it"
+		return "Elastic IP not announced: withheld by the agent"
 	}
-	return "Elastic IP not announced: it is not on lo"
+	return "Elastic IP not announced: the address is not assigned to lo"
 }

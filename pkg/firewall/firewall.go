@@ -151,7 +151,7 @@ func (k *Keeper) pass(ctx context.Context) (member.FirewallStatus, error) {
 func (k *Keeper) resolve(ctx context.Context, f *plan.Firewall) *plan.Firewall {
 	addrs, err := k.lookup(ctx, f.MetadataName)
 	if err != nil {
-		k.log.Debug("looking up the metadata service, from which pods are kept", "error", err)
+		k.log.Debug("cannot resolve the metadata service address to block it for pods", "error", err)
 		return f
 	}
 	more := *f
@@ -168,8 +168,8 @@ func (k *Keeper) resolve(ctx context.Context, f *plan.Firewall) *plan.Firewall {
 
 // lookup asks the server's resolver.
 func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
-	const patience = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
@@ -233,11 +233,11 @@ func (k *Keeper) recall() memory {
 func (k *Keeper) remember(m memory) error {
 	b, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("remember the firewall: %w", err)
+		return fmt.Errorf("save the firewall state: %w", err)
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(k.file), filepath.Base(k.file)+".*")
 	if err != nil {
-		return fmt.Errorf("remember the firewall: %w", err)
+		return fmt.Errorf("save the firewall state: %w", err)
 	}
 	_, err = tmp.Write(append(b, '\n'))
 	err = errors.Join(err, tmp.Close())
@@ -245,7 +245,7 @@ func (k *Keeper) remember(m memory) error {
 		err = os.Rename(tmp.Name(), k.file)
 	}
 	if err != nil {
-		return fmt.Errorf("remember the firewall: %w", errors.Join(err, os.Remove(tmp.Name())))
+		return fmt.Errorf("save the firewall state: %w", errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

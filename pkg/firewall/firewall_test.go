@@ -157,7 +157,7 @@ func TestNoProgram(t *testing.T) {
 	k := New(filepath.Join(t.TempDir(), "firewall.json"), slog.New(slog.DiscardHandler))
 	k.Set(order(t, ""))
 	s, err := k.pass(t.Context())
-	if !errors.Is(err, errNoProgram) || s.State != member.FirewallFailed || !strings.Contains(s.Reason, "install the package nftables") {
+	if !errors.Is(err, errNoProgram) || s.State != member.FirewallFailed || !strings.Contains(s.Reason, "install the nftables package") {
 		t.Errorf("status %+v, %v", s, err)
 	}
 	k.Set(order(t, "    firewall: {mode: off}\n"))

@@ -98,7 +98,7 @@ func TestPortsStayOpen(t *testing.T) {
 	}
 	t.Setenv("PATH", t.TempDir())
 	status, err = k.pass(t.Context())
-	if !errors.Is(err, errNoProgramForPods) || status.State != member.FirewallOff || !strings.HasSuffix(status.Reason, "pods can reach the metadata service: nft is not installed: install the package nftables") {
+	if !errors.Is(err, errNoProgramForPods) || status.State != member.FirewallOff || !strings.HasSuffix(status.Reason, "pods can reach the metadata service: nft is not installed: install the nftables package") {
 		t.Errorf("without nft: %+v, %v", status, err)
 	}
 	t.Setenv("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")

@@ -14,14 +14,14 @@ import (
 )
 
 // errNoProgram says that nft is not on this server.
-var errNoProgram = errors.New("nft is not installed, so the ports of Kubernetes and muster are open to anyone who can reach this server: install the package nftables, " +
-	"or write spec.network.firewall.mode: off")
+var errNoProgram = errors.New("nft is not installed, so the Kubernetes and muster ports are open to anyone who can reach this server: install the nftables package, " +
+	"or set spec.network.firewall.mode: off")
 
 // errNoProgramForPods says the same where no port is to be guarded.
-var errNoProgramForPods = errors.New("nft is not installed: install the package nftables")
+var errNoProgramForPods = errors.New("nft is not installed: install the nftables package")
 
-// patience bounds one run of nft, which takes milliseconds.
-const patience = 10 * time.Second
+// nftTimeout bounds one run of nft, which takes milliseconds.
+const nftTimeout = 10 * time.Second
 
 // nft is the program nft(8) in this network namespace.
 type nft struct{}
@@ -53,7 +53,7 @@ func run(ctx context.Context, stdin string, args ...string) (out, said string, e
 	if err != nil {
 		return "", "", errNoProgram
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, nftTimeout)
 	defer cancel()
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, args...)

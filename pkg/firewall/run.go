@@ -84,9 +84,9 @@ func (k *Keeper) idle(ctx context.Context, most time.Duration, changed <-chan st
 func (k *Keeper) say(s member.FirewallStatus) {
 	switch s.State {
 	case member.FirewallFailed:
-		k.log.Warn("firewall not as planned", "note", s.Reason)
+		k.log.Warn("cannot reconcile the firewall", "note", s.Reason)
 	case member.FirewallOff:
-		k.log.Info("firewall is off", "note", cmp.Or(s.Reason, "as the cluster file says"))
+		k.log.Info("firewall is off", "note", cmp.Or(s.Reason, "disabled in the cluster file"))
 	case member.FirewallOn:
 		k.log.Info("firewall is on")
 	}
@@ -100,7 +100,7 @@ func (k *Keeper) keepWatching(ctx context.Context, notify func()) {
 		if ctx.Err() != nil {
 			return
 		}
-		k.log.Debug("listening to nftables events failed, starting over", "err", err)
+		k.log.Debug("watching nftables events failed; retrying", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(resubscribe):

@@ -149,7 +149,7 @@ func (c Config) check() error {
 		problems = append(problems, fmt.Errorf("address is %q; expected this server's private address", c.Address))
 	}
 	if c.Port == 0 {
-		problems = append(problems, errors.New("port is 0; every server must use the same one"))
+		problems = append(problems, errors.New("port is 0; all servers must use the same fixed port"))
 	}
 	for _, key := range append([][]byte{c.Key}, c.Accept...) {
 		if len(key) != 32 {
@@ -172,11 +172,11 @@ func (g *Group) memberlistConfig() (*memberlist.Config, error) {
 	c.Label = g.config.Label
 	keys, err := memberlist.NewKeyring(g.config.Accept, slices.Clone(g.config.Key))
 	if err != nil {
-		return nil, fmt.Errorf("gossip: its keys: %w", err)
+		return nil, fmt.Errorf("gossip: loading keys: %w", err)
 	}
 	knock, err := newKnockKeys(g.config.Knock)
 	if err != nil {
-		return nil, fmt.Errorf("gossip: its keys: %w", err)
+		return nil, fmt.Errorf("gossip: loading keys: %w", err)
 	}
 	c.Keyring, g.keyring = keys, keys
 	g.knock.Store(&knock)
@@ -198,11 +198,11 @@ func bindError(config Config, err error) error {
 	at := netip.AddrPortFrom(config.Address, config.Port)
 	switch text := err.Error(); {
 	case strings.Contains(text, "address already in use"):
-		return fmt.Errorf("gossip: %s is in use by another process; stop it (ss -lptn 'sport = :%d' names it) or set spec.ports.gossip: %w", at, config.Port, err)
+		return fmt.Errorf("gossip: %s is in use by another process; stop that process (see ss -lptn 'sport = :%d') or set spec.ports.gossip: %w", at, config.Port, err)
 	case strings.Contains(text, "cannot assign requested address"):
-		return fmt.Errorf("gossip: %s is not an address of this server, though its metadata says so; see ip addr: %w", config.Address, err)
+		return fmt.Errorf("gossip: address %s from the metadata is not assigned to this server; see ip addr: %w", config.Address, err)
 	}
-	return fmt.Errorf("gossip: listening at %s: %w", at, err)
+	return fmt.Errorf("gossip: listening on %s: %w", at, err)
 }
 
 // Peers returns the servers that answer, this one included, sorted by instance.
@@ -241,7 +241,7 @@ func (g *Group) SetFlags(flags Flags) {
 	// UpdateNode queues the message and then only waits until it went out; its
 	// one error is that this wait was too short.
 	if err := g.list.UpdateNode(time.Nanosecond); err != nil {
-		g.config.Logger.Debug("gossip: flags are on their way", "flags", flags)
+		g.config.Logger.Debug("gossip: flags are still propagating", "flags", flags)
 	}
 }
 
@@ -264,7 +264,7 @@ func (g *Group) leave(ctx context.Context) error {
 	// That nobody heard it is no reason to stay: they find out by probing.
 	leaveErr := g.list.Leave(wait)
 	if leaveErr != nil {
-		leaveErr = fmt.Errorf("gossip: telling the others: %w", leaveErr)
+		leaveErr = fmt.Errorf("gossip: announcing departure: %w", leaveErr)
 	}
 	g.log.leaving.Store(true)
 	if err := g.list.Shutdown(); err != nil {
@@ -315,7 +315,7 @@ func (d *delegate) update(n *memberlist.Node) {
 		err = odd
 	}
 	if err != nil {
-		d.config.Logger.Warn("gossip: a server says of itself what this release does not understand; it is left out", "inst", n.Name, "address", n.Addr.String(), "err", err)
+		d.config.Logger.Warn("gossip: ignoring a server with unsupported node metadata", "inst", n.Name, "address", n.Addr.String(), "err", err)
 		d.remove(n.Name)
 		return
 	}

@@ -19,7 +19,7 @@ func (g *Group) SetKeys(keys, knock [][]byte) error {
 		err = errors.Join(err, g.keyring.AddKey(key))
 	}
 	if err = errors.Join(err, g.keyring.UseKey(keys[0])); err != nil {
-		return fmt.Errorf("gossip: changing its keys: %w", err)
+		return fmt.Errorf("gossip: changing keys: %w", err)
 	}
 	g.knock.Store(&door)
 	for _, key := range slices.Backward(slices.Clone(g.keyring.GetKeys())) {

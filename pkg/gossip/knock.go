@@ -105,10 +105,10 @@ func (g *Group) knockPacket(keys knockKeys, p *memberlist.Packet) (reply []byte,
 
 // knockStream answers a connection that is a knock. Another it returns as it was.
 func (g *Group) knockStream(keys knockKeys, c net.Conn) net.Conn {
-	const patience = 10 * time.Second // as memberlist has it
+	const timeout = 10 * time.Second // as memberlist has it
 	var read bytes.Buffer
 	head := 2 + len(g.config.Label)
-	err := c.SetDeadline(time.Now().Add(patience))
+	err := c.SetDeadline(time.Now().Add(timeout))
 	if err == nil {
 		_, err = io.CopyN(&read, c, int64(head+5))
 	}

@@ -119,7 +119,7 @@ func (t *transport) Shutdown() error {
 	return err
 }
 
-var errTooMuch = errors.New("it sends more than the view of a cluster can have")
+var errTooMuch = errors.New("the peer exceeded the size limit for cluster state")
 
 // limitedConn is a connection on which the peer may send a limited number of bytes.
 type limitedConn struct {

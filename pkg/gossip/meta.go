@@ -68,7 +68,7 @@ func SwitchTag(name string) string {
 func encodeMeta(s nodeMeta) ([]byte, error) {
 	id, err := hex.DecodeString(s.hw)
 	if err != nil || len(id) != 16 {
-		return nil, fmt.Errorf("hardware id is %q; expected 32 hex digits", s.hw)
+		return nil, fmt.Errorf("hardware ID is %q; expected 32 hex digits", s.hw)
 	}
 	tag, err := hex.DecodeString(s.onSwitch)
 	if err != nil || len(tag) != switchSize {
@@ -79,7 +79,7 @@ func encodeMeta(s nodeMeta) ([]byte, error) {
 
 func decodeMeta(meta []byte) (nodeMeta, error) {
 	if len(meta) < metaSize || meta[0] < metaOldest {
-		return nodeMeta{}, fmt.Errorf("meta data are %d bytes (%x); expected version %d or later and at least %d bytes", len(meta), meta, metaOldest, metaSize)
+		return nodeMeta{}, fmt.Errorf("node metadata is %d bytes (%x); expected version %d or later and at least %d bytes", len(meta), meta, metaOldest, metaSize)
 	}
 	s := nodeMeta{flags: Flags(meta[1]), hw: hex.EncodeToString(meta[2:metaSize])}
 	if tag := meta[metaSize:]; meta[0] >= 2 && len(tag) >= switchSize && !bytes.Equal(tag[:switchSize], make([]byte, switchSize)) {

@@ -113,7 +113,7 @@ func (g *Group) dial(target netip.Addr) {
 	g.dials.Go(func() {
 		at := netip.AddrPortFrom(target, g.config.Port).String()
 		if _, err := g.list.Join([]string{at}); err != nil {
-			g.config.Logger.Debug("gossip: no answer", "address", at, "err", err)
+			g.config.Logger.Debug("gossip: no response", "address", at, "err", err)
 		}
 		g.mu.Lock()
 		delete(g.dialing, target)

@@ -82,7 +82,7 @@ func testSockets(t *testing.T, foreign netip.Addr, local func(i int) netip.Addr)
 		t.Errorf("port in use: %v", err)
 	}
 	again.Address = foreign
-	if _, err := Join(ctx, again); err == nil || !strings.Contains(err.Error(), foreign.String()+" is not an address of this server") {
+	if _, err := Join(ctx, again); err == nil || !strings.Contains(err.Error(), foreign.String()+" from the metadata is not assigned to this server") {
 		t.Errorf("foreign address: %v", err)
 	}
 

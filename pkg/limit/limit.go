@@ -68,7 +68,7 @@ func (p *Port) refuse(c net.Conn, peer netip.Addr) {
 	}
 	p.mu.Unlock()
 	if tell {
-		p.log.Warn("a connection more than this port takes was closed; more of them are not logged for a minute",
+		p.log.Warn("connection limit reached, closed a connection; suppressing this message for one minute",
 			"port", c.LocalAddr().String(), "from", peer, "open", held, "allowed", p.perPeer, "openOfAll", sum, "allowedOfAll", p.total)
 	}
 }

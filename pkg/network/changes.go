@@ -88,7 +88,7 @@ func routeSteps(want []plan.Route, have []route) []routeStep {
 
 // blocked says what to do about a route of others.
 func (s routeStep) blocked() error {
-	return fmt.Errorf("route to %s: via %s src %s (protocol %d) is in the way and was not added by muster, expected via %s src %s: remove it with `ip route del %s` and stop what added it",
+	return fmt.Errorf("route to %s: a conflicting route via %s src %s (protocol %d) was not added by muster, expected via %s src %s: remove it with `ip route del %s` and stop the program that added it",
 		s.route.Dst.Addr(), s.theirs.Via, s.theirs.Src, s.theirs.Protocol, s.route.Via, s.route.Src, s.route.Dst)
 }
 
@@ -162,7 +162,7 @@ func (c Change) String() string {
 		what = fmt.Sprintf("route to %s via %s src %s", c.Route.Dst.Addr(), c.Route.Via, c.Route.Src)
 	}
 	if c.Do == Blocked {
-		return fmt.Sprintf("cannot add %s: a route that muster did not add is in the way, see `ip route show %s`", what, c.Route.Dst)
+		return fmt.Sprintf("cannot add %s: it conflicts with a route that muster did not add; see `ip route show %s`", what, c.Route.Dst)
 	}
 	return fmt.Sprintf("%s %s", c.Do, what)
 }

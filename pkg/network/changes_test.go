@@ -65,7 +65,7 @@ func TestChangeString(t *testing.T) {
 		{Change{Do: Correct, Address: eip6}, "correct 2604:1380:1:4f00::92/128 on lo"},
 		{Change{Do: Remove, Route: tor}, "remove route to 169.254.255.1 via 10.99.14.8 src 10.99.14.9"},
 		{Change{Do: Add, Rule: "to 147.75.40.8/29 iif bond0 unreachable"}, "add routing rule to 147.75.40.8/29 iif bond0 unreachable"},
-		{Change{Do: Blocked, Route: tor6}, "cannot add route to fc00::e via fd00:1::8 src fd00:1::9: a route that muster did not add is in the way, see `ip route show fc00::e/128`"},
+		{Change{Do: Blocked, Route: tor6}, "cannot add route to fc00::e via fd00:1::8 src fd00:1::9: it conflicts with a route that muster did not add; see `ip route show fc00::e/128`"},
 	} {
 		if got := tc.change.String(); got != tc.want {
 			t.Errorf("%q, want %q", got, tc.want)

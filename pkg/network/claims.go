@@ -45,7 +45,7 @@ func (c *claims) load() []netip.Prefix {
 	}
 	if err != nil {
 		if !c.warned {
-			c.log.Warn("the list of muster's IPv6 addresses is unreadable, so none counts as muster's", "file", c.file, "err", err)
+			c.log.Warn("cannot read the list of IPv6 addresses that muster manages; treating all addresses as unmanaged", "file", c.file, "err", err)
 		}
 		c.warned = true
 		return nil
@@ -69,11 +69,11 @@ func (c *claims) store(ps []netip.Prefix) error {
 	slices.SortFunc(ps, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	b, err := json.Marshal(claimsFile{Version: claimsVersion, Addresses: ps})
 	if err != nil {
-		return fmt.Errorf("remember our IPv6 addresses: %w", err)
+		return fmt.Errorf("save the list of managed IPv6 addresses: %w", err)
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(c.file), filepath.Base(c.file)+".*")
 	if err != nil {
-		return fmt.Errorf("remember our IPv6 addresses: %w", err)
+		return fmt.Errorf("save the list of managed IPv6 addresses: %w", err)
 	}
 	_, err = tmp.Write(append(b, '\n'))
 	err = errors.Join(err, tmp.Close())
@@ -81,7 +81,7 @@ func (c *claims) store(ps []netip.Prefix) error {
 		err = os.Rename(tmp.Name(), c.file)
 	}
 	if err != nil {
-		return fmt.Errorf("remember our IPv6 addresses: %w", errors.Join(err, os.Remove(tmp.Name())))
+		return fmt.Errorf("save the list of managed IPv6 addresses: %w", errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (k *fakeKernel) Egress(src, via netip.Addr) (int, bool, error) {
 			return link, !p.Masked().Contains(via), nil
 		}
 	}
-	return 0, false, fmt.Errorf("the source %s is on no interface", src)
+	return 0, false, fmt.Errorf("source address %s is not assigned to any interface", src)
 }
 
 func (k *fakeKernel) ListRules() ([]rule, error) {
@@ -127,5 +127,5 @@ func (k *fakeKernel) LinkOf(a netip.Addr) (string, error) {
 			return fmt.Sprint("link", link), nil
 		}
 	}
-	return "", fmt.Errorf("the source %s is on no interface", a)
+	return "", fmt.Errorf("source address %s is not assigned to any interface", a)
 }

@@ -73,7 +73,7 @@ func rpFilterSentence(link string, effective int, defaultRoute bool) string {
 	if effective != 1 || defaultRoute {
 		return ""
 	}
-	return fmt.Sprintf("rp_filter is 1 (strict) on %s and the default route leaves by another interface: the kernel drops packets for an Elastic IP that arrive there; set net.ipv4.conf.all.rp_filter and net.ipv4.conf.%s.rp_filter to 2 in /etc/sysctl.d", link, link)
+	return fmt.Sprintf("rp_filter is 1 (strict) on %s and the default route uses another interface, so the kernel drops incoming Elastic IP packets; set net.ipv4.conf.all.rp_filter and net.ipv4.conf.%s.rp_filter to 2 in /etc/sysctl.d", link, link)
 }
 
 // rpFilter reads one value from /proc/sys/net/ipv4/conf.
@@ -85,7 +85,7 @@ func rpFilter(name string) (int, error) {
 	}
 	v, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil {
-		return 0, fmt.Errorf("check reverse path filtering: %s holds %q, expected a number: %w", path, b, err)
+		return 0, fmt.Errorf("check reverse path filtering: %s contains %q, expected a number: %w", path, b, err)
 	}
 	return v, nil
 }

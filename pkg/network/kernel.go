@@ -40,7 +40,7 @@ func (kernelLoopback) ListAddresses() ([]address, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find lo: %w", err)
 	}
-	list, err := dump("addresses of lo", func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
+	list, err := dump("addresses on lo", func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +141,7 @@ func (kernelTable) Egress(src, via netip.Addr) (int, bool, error) {
 		}
 	}
 	if link == 0 {
-		return 0, false, fmt.Errorf("the source %s is on no interface: the network service has not set it yet, or the metadata has a wrong address", src)
+		return 0, false, fmt.Errorf("source address %s is not assigned to any interface: the network service has not configured it yet, or the address in the metadata is wrong", src)
 	}
 	for _, a := range list {
 		if a.LinkIndex != link {

@@ -169,7 +169,7 @@ func (r *Reconciler) RemoveAddress(_ context.Context, p netip.Prefix) error {
 			continue
 		}
 		if !isOurs(a, r.claims.load()) {
-			return fmt.Errorf("%s on lo was not added by muster (label %q, expected %q): remove it with `ip addr del %s dev lo` and stop what added it", p, a.Label, AddressLabel, p)
+			return fmt.Errorf("%s on lo was not added by muster (label %q, expected %q): remove it with `ip addr del %s dev lo` and stop the program that added it", p, a.Label, AddressLabel, p)
 		}
 		return r.remove(a)
 	}
@@ -255,9 +255,9 @@ func (r *Reconciler) destroySockets(a netip.Addr) {
 	switch {
 	case err != nil:
 		// Not worth failing for: the connections end by themselves, only later.
-		r.log.Debug("connections of a removed address not destroyed", "address", a, "err", err)
+		r.log.Debug("cannot close connections to a removed address", "address", a, "err", err)
 	case n > 0:
-		r.log.Info("connections of a removed address destroyed", "address", a, "count", n)
+		r.log.Info("closed connections to a removed address", "address", a, "count", n)
 	}
 }
 
@@ -289,7 +289,7 @@ func (r *Reconciler) replaceRoute(want plan.Route) error {
 		return fmt.Errorf("route to %s: %w", want.Dst.Addr(), err)
 	}
 	if err := r.table.ReplaceRoute(route{Route: want, Protocol: RouteProtocol, Link: link, Onlink: onlink}); err != nil {
-		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is on a link: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
+		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is directly reachable: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
 	}
 	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src)
 	return nil

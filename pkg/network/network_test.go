@@ -307,7 +307,7 @@ func testRouteInTheWay(t *testing.T, w world) {
 	}
 	must(t, w.table.ReplaceRoute(theirs))
 	err = w.reconciler(t).Apply(t.Context(), plan.Network{Addresses: []netip.Prefix{eip}, Routes: []plan.Route{tor}})
-	if err == nil || !strings.Contains(err.Error(), "in the way") {
+	if err == nil || !strings.Contains(err.Error(), "a conflicting route") {
 		t.Errorf("error %v, want one that names the route in the way", err)
 	}
 	theirs.Link = 0
@@ -329,7 +329,7 @@ func testRemoveAddress(t *testing.T, w world) {
 func testNoSource(t *testing.T, w world) {
 	early := plan.Route{Dst: tor.Dst, Via: ip("10.97.0.0"), Src: ip("10.97.0.1")}
 	err := w.reconciler(t).Apply(t.Context(), plan.Network{Addresses: []netip.Prefix{eip}, Routes: []plan.Route{early, tor6}})
-	if err == nil || !strings.Contains(err.Error(), "10.97.0.1 is on no interface") {
+	if err == nil || !strings.Contains(err.Error(), "10.97.0.1 is not assigned to any interface") {
 		t.Errorf("error %v, want one that names the missing source", err)
 	}
 	w.expect(t, []address{ourEIP}, []route{ourTor6})

@@ -58,7 +58,7 @@ func testRules(t *testing.T, w world) {
 	must(t, second.Apply(t.Context(), plan.Network{}))
 	expect("no order after a restart", local, pool, pool6)
 	second.Reject([]plan.Stray{pool6, nobody})
-	if err := second.Apply(t.Context(), plan.Network{}); err == nil || !strings.Contains(err.Error(), "10.97.0.1 is on no interface") {
+	if err := second.Apply(t.Context(), plan.Network{}); err == nil || !strings.Contains(err.Error(), "10.97.0.1 is not assigned to any interface") {
 		t.Errorf("an address that is not there yet: %v", err)
 	}
 	expect("nothing goes while one is not known", local, pool, pool6)

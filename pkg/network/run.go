@@ -83,10 +83,10 @@ func (r *Reconciler) report(ctx context.Context, err error, last string) string 
 	case err != nil && ctx.Err() != nil:
 		return last
 	case err == nil && last != "":
-		r.log.Info("addresses and routes are as planned again")
+		r.log.Info("addresses and routes are in sync again")
 		return ""
 	case err != nil && err.Error() != last:
-		r.log.Error("addresses and routes are not as planned", "err", err)
+		r.log.Error("cannot reconcile addresses and routes", "err", err)
 		return err.Error()
 	}
 	return last
@@ -100,7 +100,7 @@ func (r *Reconciler) keepWatching(ctx context.Context, notify func()) {
 		if ctx.Err() != nil {
 			return
 		}
-		r.log.Warn("listening to address, route and link events failed, starting over", "err", err)
+		r.log.Warn("watching address, route and link events failed; retrying", "err", err)
 		select {
 		case <-ctx.Done():
 		case <-time.After(resubscribe):
@@ -128,7 +128,7 @@ func watchKernel(ctx context.Context, changed func()) error {
 				return context.Cause(ctx)
 			}
 			if errors.Is(err, unix.ENOBUFS) {
-				return errors.New("more netlink events than the socket's buffer holds")
+				return errors.New("netlink events overflowed the socket buffer")
 			}
 			return fmt.Errorf("receive netlink events: %w", err)
 		}

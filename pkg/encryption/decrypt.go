@@ -28,12 +28,12 @@ func (k Keys) Verify(stored []byte) error {
 			continue
 		}
 		if len(box) < nonceSize {
-			return errors.New("its value is truncated")
+			return errors.New("the stored value is truncated")
 		}
 		if _, ok := nacl.Open(nil, box[nonceSize:], (*[nonceSize]byte)(box), &key.secret); !ok {
-			return fmt.Errorf("the key %s does not decrypt it", name)
+			return fmt.Errorf("decryption with key %s failed", name)
 		}
 		return nil
 	}
-	return fmt.Errorf("it is encrypted with the key %s, which is missing", name)
+	return fmt.Errorf("encryption key %s not found", name)
 }

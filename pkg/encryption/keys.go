@@ -199,7 +199,7 @@ func (k Keys) Configuration() ([]byte, error) {
 	}
 	err := e.Encode(configuration{apiVersion, kind, []resource{{[]string{"secrets"}, providers}}})
 	if err = errors.Join(err, e.Close()); err != nil {
-		return nil, fmt.Errorf("encoding the keys of Secrets: %w", err)
+		return nil, fmt.Errorf("encoding the Secrets encryption keys: %w", err)
 	}
 	return b.Bytes(), nil
 }
@@ -210,22 +210,22 @@ const fileLimit = 16 << 10
 // Parse reads what Configuration made. Errors hold nothing of the keys.
 func Parse(data []byte) (Keys, error) {
 	if len(data) > fileLimit {
-		return Keys{}, fmt.Errorf("it has %d bytes, expected at most %d", len(data), fileLimit)
+		return Keys{}, fmt.Errorf("the file has %d bytes, expected at most %d", len(data), fileLimit)
 	}
 	var c configuration
 	d := yaml.NewDecoder(bytes.NewReader(data))
 	d.KnownFields(true)
 	if err := d.Decode(&c); err != nil { // which may quote a line of the file
-		return Keys{}, fmt.Errorf("it is not an %s as muster writes it", kind)
+		return Keys{}, fmt.Errorf("not an %s in the format that muster writes", kind)
 	}
 	if err := d.Decode(new(any)); !errors.Is(err, io.EOF) {
-		return Keys{}, errors.New("something follows the document")
+		return Keys{}, errors.New("unexpected data after the document")
 	}
 	if c.APIVersion != apiVersion || c.Kind != kind {
-		return Keys{}, fmt.Errorf("it is a %.50q of %.50q, expected an %s of %s", c.Kind, c.APIVersion, kind, apiVersion)
+		return Keys{}, fmt.Errorf("found kind %.50q with apiVersion %.50q, expected %s with %s", c.Kind, c.APIVersion, kind, apiVersion)
 	}
 	if len(c.Resources) != 1 || !slices.Equal(c.Resources[0].Resources, []string{"secrets"}) {
-		return Keys{}, errors.New("it is about other resources than secrets, which muster does not write")
+		return Keys{}, errors.New("unsupported resources: muster only encrypts secrets")
 	}
 	p := c.Resources[0].Providers
 	plain := len(p) == 2 && p[0].Secretbox == nil
@@ -233,7 +233,7 @@ func Parse(data []byte) (Keys, error) {
 		slices.Reverse(p)
 	}
 	if len(p) != 2 || p[0].Secretbox == nil || p[0].Identity != nil || p[1].Identity == nil || p[1].Secretbox != nil {
-		return Keys{}, errors.New("it has other providers than one secretbox and identity, which muster does not write")
+		return Keys{}, errors.New("unsupported providers: expected one secretbox provider and identity")
 	}
 	k, err := parseKeys(p[0].Secretbox.Keys)
 	k.plain = plain
@@ -245,19 +245,19 @@ func parseKeys(named []namedKey) (Keys, error) {
 	for _, n := range named {
 		secret, err := base64.StdEncoding.DecodeString(n.Secret)
 		if err != nil || len(secret) != keySize {
-			return Keys{}, fmt.Errorf("the secret of key %.50q is not base64 of %d bytes", n.Name, keySize)
+			return Keys{}, fmt.Errorf("the secret for key %.50q must be %d bytes, base64-encoded", n.Name, keySize)
 		}
 		one := Key{name: n.Name, secret: [keySize]byte(secret)}
 		if one.number() == 0 || one != makeKey(one.number(), one.secret) {
-			return Keys{}, fmt.Errorf("key %.50q has not the name that muster gave it", n.Name)
+			return Keys{}, fmt.Errorf("key %.50q does not have the name that muster assigned to it", n.Name)
 		}
 		if k.has(one) {
-			return Keys{}, fmt.Errorf("key %q is there twice", n.Name)
+			return Keys{}, fmt.Errorf("key %q is listed twice", n.Name)
 		}
 		k.list = append(k.list, one)
 	}
 	if k.None() {
-		return Keys{}, errors.New("it has no key")
+		return Keys{}, errors.New("no key found")
 	}
 	return k, nil
 }

@@ -48,20 +48,20 @@ func TestConfiguration(t *testing.T) {
 func TestParseRefuses(t *testing.T) {
 	const a = "YWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWFhYWE="
 	for _, row := range []struct{ old, new, want string }{
-		{"", "", "it is not an EncryptionConfiguration as muster writes it"},
-		{"kind: Enc", "kinds: Enc", "it is not an EncryptionConfiguration as muster writes it"},
-		{a, "!" + a, "not base64 of 32 bytes"},
-		{a, base64.StdEncoding.EncodeToString([]byte("aaaaaaaaaaaaaaaa")), `the secret of key "muster-1-3ba3f5f4" is not base64 of 32 bytes`},
-		{"muster-1-3ba3f5f4", "muster-1-3ba3f5f5", "has not the name that muster gave it"},
-		{"muster-1-3ba3f5f4", "muster-0-3ba3f5f4", "has not the name that muster gave it"},
-		{"muster-1-3ba3f5f4", "key1", `key "key1" has not the name`},
-		{"[secrets]", "[secrets, configmaps]", "about other resources than secrets"},
-		{"secretbox", "aescbc", "it is not an EncryptionConfiguration as muster writes it"},
-		{"      - identity: {}\n", "", "other providers than one secretbox and identity"},
-		{"      - identity: {}\n", "      - identity: {}\n      - identity: {}\n", "other providers"},
-		{"config.k8s.io/v1", "config.k8s.io/v2", "it is a \"EncryptionConfiguration\" of \"apiserver.config.k8s.io/v2\", expected"},
-		{"      - identity: {}\n", "      - identity: {}\n---\na: b\n", "something follows the document"},
-		{"muster-2-bdb33976\n              secret: YmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmI=", "muster-1-3ba3f5f4\n              secret: " + a, `key "muster-1-3ba3f5f4" is there twice`},
+		{"", "", "not an EncryptionConfiguration in the format that muster writes"},
+		{"kind: Enc", "kinds: Enc", "not an EncryptionConfiguration in the format that muster writes"},
+		{a, "!" + a, "must be 32 bytes, base64-encoded"},
+		{a, base64.StdEncoding.EncodeToString([]byte("aaaaaaaaaaaaaaaa")), `the secret for key "muster-1-3ba3f5f4" must be 32 bytes, base64-encoded`},
+		{"muster-1-3ba3f5f4", "muster-1-3ba3f5f5", "does not have the name that muster assigned to it"},
+		{"muster-1-3ba3f5f4", "muster-0-3ba3f5f4", "does not have the name that muster assigned to it"},
+		{"muster-1-3ba3f5f4", "key1", `key "key1" does not have the name`},
+		{"[secrets]", "[secrets, configmaps]", "unsupported resources: muster only encrypts secrets"},
+		{"secretbox", "aescbc", "not an EncryptionConfiguration in the format that muster writes"},
+		{"      - identity: {}\n", "", "unsupported providers: expected one secretbox provider and identity"},
+		{"      - identity: {}\n", "      - identity: {}\n      - identity: {}\n", "unsupported providers"},
+		{"config.k8s.io/v1", "config.k8s.io/v2", "found kind \"EncryptionConfiguration\" with apiVersion \"apiserver.config.k8s.io/v2\", expected"},
+		{"      - identity: {}\n", "      - identity: {}\n---\na: b\n", "unexpected data after the document"},
+		{"muster-2-bdb33976\n              secret: YmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmJiYmI=", "muster-1-3ba3f5f4\n              secret: " + a, `key "muster-1-3ba3f5f4" is listed twice`},
 		{"{}\n", "{}\n" + strings.Repeat("#", fileLimit), "expected at most 16384"},
 	} {
 		text := strings.Replace(written, row.old, row.new, 1)
@@ -76,7 +76,7 @@ func TestParseRefuses(t *testing.T) {
 		}
 	}
 	none := strings.Replace(written, written[strings.Index(written, "          keys:"):strings.Index(written, "      - identity")], "          keys: []\n", 1)
-	if _, err := Parse([]byte(none)); err == nil || err.Error() != "it has no key" {
+	if _, err := Parse([]byte(none)); err == nil || err.Error() != "no key found" {
 		t.Errorf("without keys: %v", err)
 	}
 }

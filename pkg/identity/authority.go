@@ -39,7 +39,7 @@ type Subject struct {
 // every server, so that none has to be the first.
 func EnrolmentAuthority(keys Keys) (*Authority, error) {
 	if len(keys.seed) != ed25519.SeedSize {
-		return nil, errors.New("no keys; Derive makes them")
+		return nil, errors.New("keys are not initialised; call Derive first")
 	}
 	return newAuthority("muster enrolment CA", keys.specID, ed25519.NewKeyFromSeed(keys.seed))
 }
@@ -47,11 +47,11 @@ func EnrolmentAuthority(keys Keys) (*Authority, error) {
 // NewAuthority returns a random agent CA for the cluster with this spec id.
 func NewAuthority(specID string) (*Authority, error) {
 	if specID == "" {
-		return nil, errors.New("agent CA without a spec id")
+		return nil, errors.New("the agent CA requires a spec ID")
 	}
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("making the key of the agent CA: %w", err)
+		return nil, fmt.Errorf("generating the agent CA key: %w", err)
 	}
 	return newAuthority("muster agent CA", specID, key)
 }
@@ -75,11 +75,11 @@ func newAuthority(name, specID string, key ed25519.PrivateKey) (*Authority, erro
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, public, key)
 	if err != nil {
-		return nil, fmt.Errorf("making the %s: %w", name, err)
+		return nil, fmt.Errorf("creating the %s: %w", name, err)
 	}
 	cert, err := x509.ParseCertificate(der)
 	if err != nil {
-		return nil, fmt.Errorf("reading back the %s: %w", name, err)
+		return nil, fmt.Errorf("parsing the new %s: %w", name, err)
 	}
 	return &Authority{specID: specID, cert: cert, key: key}, nil
 }
@@ -96,10 +96,10 @@ func ParseAuthority(certPEM, keyPEM []byte) (*Authority, error) {
 	}
 	public, ok := cert.PublicKey.(ed25519.PublicKey)
 	if !ok || !public.Equal(key.Public()) {
-		return nil, errors.New("agent CA: certificate and key do not belong together")
+		return nil, errors.New("agent CA: certificate and key do not match")
 	}
 	if !cert.IsCA || cert.Subject.SerialNumber == "" {
-		return nil, fmt.Errorf("%q is no CA of muster", cert.Subject)
+		return nil, fmt.Errorf("%q is not a muster CA", cert.Subject)
 	}
 	return &Authority{specID: cert.Subject.SerialNumber, cert: cert, key: key}, nil
 }
@@ -144,13 +144,13 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 	}
 	request, err := x509.ParseCertificateRequest(csr)
 	if err != nil {
-		return nil, fmt.Errorf("it cannot be decoded: %w", err)
+		return nil, fmt.Errorf("cannot be decoded: %w", err)
 	}
 	if err := request.CheckSignature(); err != nil {
-		return nil, fmt.Errorf("it is not signed with its own key: %w", err)
+		return nil, fmt.Errorf("invalid signature: %w", err)
 	}
 	if _, ok := request.PublicKey.(ed25519.PublicKey); !ok {
-		return nil, fmt.Errorf("it is for a %s key; expected Ed25519", request.PublicKeyAlgorithm)
+		return nil, fmt.Errorf("key type is %s; expected Ed25519", request.PublicKeyAlgorithm)
 	}
 	return request, nil
 }
@@ -161,7 +161,7 @@ func parseRequest(csr []byte) (*x509.CertificateRequest, error) {
 func (a *Authority) Sign(csr []byte, s Subject) ([]byte, error) {
 	request, err := parseRequest(csr)
 	if err != nil {
-		return nil, fmt.Errorf("certificate request of %s: %w", s.Inst, err)
+		return nil, fmt.Errorf("certificate request from %s: %w", s.Inst, err)
 	}
 	return a.sign(request.PublicKey.(ed25519.PublicKey), s)
 }
@@ -171,7 +171,7 @@ func (a *Authority) Sign(csr []byte, s Subject) ([]byte, error) {
 func (a *Authority) Issue(s Subject) (tls.Certificate, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("making a key: %w", err)
+		return tls.Certificate{}, fmt.Errorf("generating a key: %w", err)
 	}
 	leaf, err := a.sign(key.Public().(ed25519.PublicKey), s)
 	if err != nil {
@@ -185,12 +185,12 @@ func (a *Authority) Issue(s Subject) (tls.Certificate, error) {
 }
 
 func (a *Authority) sign(public ed25519.PublicKey, s Subject) ([]byte, error) {
-	if err := errors.Join(checkID("instance", s.Inst), checkID("hardware id", s.HW)); err != nil {
-		return nil, fmt.Errorf("signing a leaf: %w", err)
+	if err := errors.Join(checkID("instance", s.Inst), checkID("hardware ID", s.HW)); err != nil {
+		return nil, fmt.Errorf("signing a leaf certificate: %w", err)
 	}
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
 	if err != nil {
-		return nil, fmt.Errorf("signing a leaf: %w", err)
+		return nil, fmt.Errorf("signing a leaf certificate: %w", err)
 	}
 	template := &x509.Certificate{
 		SerialNumber:          serial.Add(serial, big.NewInt(1)),
@@ -211,7 +211,7 @@ func (a *Authority) sign(public ed25519.PublicKey, s Subject) ([]byte, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, public, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("signing the leaf of %s: %w", s.Inst, err)
+		return nil, fmt.Errorf("signing the leaf certificate for %s: %w", s.Inst, err)
 	}
 	return encodePEM("CERTIFICATE", der), nil
 }

@@ -129,7 +129,7 @@ func TestAuthorityRoundTrip(t *testing.T) {
 	if other.Hash() == a.Hash() {
 		t.Error("two agent CAs are the same")
 	}
-	if _, err := ParseAuthority(other.CertPEM(), keyPEM); err == nil || !strings.Contains(err.Error(), "do not belong together") {
+	if _, err := ParseAuthority(other.CertPEM(), keyPEM); err == nil || !strings.Contains(err.Error(), "do not match") {
 		t.Errorf("foreign key: %v", err)
 	}
 	if _, err := ParseAuthority([]byte("no"), keyPEM); err == nil {
@@ -188,7 +188,7 @@ func TestSign(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := a.Sign(foreign, s); err == nil || !strings.Contains(err.Error(), "ECDSA key; expected Ed25519") {
+	if _, err := a.Sign(foreign, s); err == nil || !strings.Contains(err.Error(), "key type is ECDSA; expected Ed25519") {
 		t.Errorf("request with another kind of key: %v", err)
 	}
 	s.Inst = "cp1"

@@ -39,7 +39,7 @@ func NewKeyring(cert tls.Certificate, roots ...*x509.Certificate) (*Keyring, err
 func ParseKeyring(rootsPEM, leafPEM, keyPEM []byte) (*Keyring, error) {
 	cert, err := tls.X509KeyPair(leafPEM, keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("own certificate and key: %w", err)
+		return nil, fmt.Errorf("local certificate and key: %w", err)
 	}
 	roots, err := parseRoots(rootsPEM)
 	if err != nil {
@@ -56,7 +56,7 @@ func (k *Keyring) Replace(cert tls.Certificate, roots ...*x509.Certificate) erro
 	}
 	leaf, err := x509.ParseCertificate(cert.Certificate[0])
 	if err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("local certificate: %w", err)
 	}
 	cert.Leaf = leaf
 	next := &trust{cert: &cert, roots: x509.NewCertPool()}
@@ -65,10 +65,10 @@ func (k *Keyring) Replace(cert tls.Certificate, roots ...*x509.Certificate) erro
 		next.issuers = append(next.issuers, root.RawSubject)
 	}
 	if next.inst, _, err = namesOf(leaf); err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("local certificate: %w", err)
 	}
 	if err := next.verify([]*x509.Certificate{leaf}, x509.ExtKeyUsageServerAuth); err != nil {
-		return fmt.Errorf("own certificate: %w", err)
+		return fmt.Errorf("local certificate: %w", err)
 	}
 	k.current.Store(next)
 	return nil
@@ -149,14 +149,14 @@ func (k *Keyring) verifyPeer(cs tls.ConnectionState, usage x509.ExtKeyUsage, exp
 		return err
 	}
 	if expectInst != "" && inst != expectInst {
-		return fmt.Errorf("instance %s answers where %s was expected", inst, expectInst)
+		return fmt.Errorf("connected to instance %s, expected %s", inst, expectInst)
 	}
 	return nil
 }
 
 func (t *trust) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error {
 	if len(chain) == 0 {
-		return errors.New("the peer showed no certificate")
+		return errors.New("the peer did not present a certificate")
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{
 		Roots:       t.roots,
@@ -165,7 +165,7 @@ func (t *trust) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage) error 
 		KeyUsages:   []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
-		return fmt.Errorf("certificate of %q by %q is not of a CA trusted here: %w", chain[0].Subject.CommonName, chain[0].Issuer.CommonName, err)
+		return fmt.Errorf("certificate for %q issued by %q is not signed by a trusted CA: %w", chain[0].Subject.CommonName, chain[0].Issuer.CommonName, err)
 	}
 	return nil
 }

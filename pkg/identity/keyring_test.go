@@ -81,9 +81,9 @@ func TestHandshake(t *testing.T) {
 		{name: "the expected peer", server: server.ServerConfig(), client: client.ClientConfig(serverInst)},
 		{name: "directory", server: listen, client: client.ClientConfig("")},
 		{name: "directory dialing", server: client.ServerConfig(), client: dial},
-		{name: "another peer", server: server.ServerConfig(), client: client.ClientConfig(clientInst), clientErr: "instance " + serverInst + " answers where " + clientInst + " was expected"},
-		{name: "client of another CA", server: server.ServerConfig(), client: stranger.ClientConfig(""), clientErr: "is not of a CA trusted here"},
-		{name: "server of another CA", server: stranger.ServerConfig(), client: client.ClientConfig(""), clientErr: "is not of a CA trusted here"},
+		{name: "another peer", server: server.ServerConfig(), client: client.ClientConfig(clientInst), clientErr: "connected to instance " + serverInst + ", expected " + clientInst},
+		{name: "client of another CA", server: server.ServerConfig(), client: stranger.ClientConfig(""), clientErr: "is not signed by a trusted CA"},
+		{name: "server of another CA", server: stranger.ServerConfig(), client: client.ClientConfig(""), clientErr: "is not signed by a trusted CA"},
 		{name: "client without certificate", server: server.ServerConfig(), client: nameless, serverErr: "client didn't provide a certificate"},
 		{name: "TLS 1.2", server: server.ServerConfig(), client: old, serverErr: "unsupported versions"},
 	}
@@ -120,7 +120,7 @@ func TestClientOfAnotherCA(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, serverErr, clientErr := handshake(t, server.ServerConfig(), client.ClientConfig(""))
-	if serverErr == nil || clientErr == nil || !strings.Contains(serverErr.Error(), "is not of a CA trusted here") {
+	if serverErr == nil || clientErr == nil || !strings.Contains(serverErr.Error(), "is not signed by a trusted CA") {
 		t.Errorf("errors %v, %v", serverErr, clientErr)
 	}
 }
@@ -158,7 +158,7 @@ func TestReplace(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := server.Replace(cert, b.Certificate()); err == nil || !strings.Contains(err.Error(), "own certificate") {
+	if err := server.Replace(cert, b.Certificate()); err == nil || !strings.Contains(err.Error(), "local certificate") {
 		t.Errorf("a certificate of a CA that is no root: %v", err)
 	}
 	if err := server.Replace(cert); err == nil {

@@ -38,10 +38,10 @@ type Keys struct {
 // spec id is the salt, so that a secret used twice still gives other keys.
 func Derive(secret cluster.Secret, specID string) (Keys, error) {
 	if len(secret.Reveal()) < minSecret {
-		return Keys{}, fmt.Errorf("the cluster's secret has %d characters; expected at least %d: userdata init makes one", len(secret.Reveal()), minSecret)
+		return Keys{}, fmt.Errorf("the cluster secret has %d characters; expected at least %d: generate one with userdata init", len(secret.Reveal()), minSecret)
 	}
 	if specID == "" {
-		return Keys{}, errors.New("spec.id is empty; userdata init makes one")
+		return Keys{}, errors.New("spec.id is empty; generate one with userdata init")
 	}
 	keys := Keys{specID: specID}
 	for _, k := range []struct {
@@ -88,7 +88,7 @@ type SealKey struct {
 func NewSealKey() (*SealKey, error) {
 	private, err := sealKEM().GenerateKey()
 	if err != nil {
-		return nil, fmt.Errorf("making a key to seal to: %w", err)
+		return nil, fmt.Errorf("generating a sealing key: %w", err)
 	}
 	return &SealKey{private: private}, nil
 }
@@ -100,7 +100,7 @@ func (k *SealKey) Public() []byte { return k.private.PublicKey().Bytes() }
 func (k *SealKey) Open(info string, sealed []byte) ([]byte, error) {
 	plaintext, err := hpke.Open(k.private, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), sealed)
 	if err != nil {
-		return nil, fmt.Errorf("opening %d sealed bytes for %q: they are damaged, or were sealed to another key or for another purpose: %w", len(sealed), info, err)
+		return nil, fmt.Errorf("opening %d sealed bytes for %q: the data is corrupt, or was sealed with a different key or purpose: %w", len(sealed), info, err)
 	}
 	return plaintext, nil
 }

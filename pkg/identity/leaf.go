@@ -16,7 +16,7 @@ import (
 func NewKey() ([]byte, error) {
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return nil, fmt.Errorf("making a key: %w", err)
+		return nil, fmt.Errorf("generating a key: %w", err)
 	}
 	return encodeKey(key)
 }
@@ -30,7 +30,7 @@ func Request(keyPEM []byte) ([]byte, error) {
 	}
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key)
 	if err != nil {
-		return nil, fmt.Errorf("making a certificate request: %w", err)
+		return nil, fmt.Errorf("creating a certificate request: %w", err)
 	}
 	return encodePEM("CERTIFICATE REQUEST", der), nil
 }
@@ -39,7 +39,7 @@ func Request(keyPEM []byte) ([]byte, error) {
 func ParseCertificate(certPEM []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(certPEM)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, errors.New("no PEM block CERTIFICATE")
+		return nil, errors.New("no CERTIFICATE PEM block found")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -66,7 +66,7 @@ func parseRoots(rootsPEM []byte) ([]*x509.Certificate, error) {
 // Keyring have checked it.
 func PeerOf(cs tls.ConnectionState) (inst, hw string, err error) {
 	if len(cs.PeerCertificates) == 0 {
-		return "", "", errors.New("the peer showed no certificate")
+		return "", "", errors.New("the peer did not present a certificate")
 	}
 	return namesOf(cs.PeerCertificates[0])
 }
@@ -79,18 +79,18 @@ func namesOf(leaf *x509.Certificate) (inst, hw string, err error) {
 		}
 		parts := strings.Split(strings.TrimPrefix(u.Path, "/"), "/")
 		if len(parts) != 3 {
-			return "", "", fmt.Errorf("certificate names %q; expected muster:///spec-id/hw/inst", u)
+			return "", "", fmt.Errorf("certificate has URI %q; expected muster:///spec-id/hw/inst", u)
 		}
 		hw, inst = parts[1], parts[2]
-		if err := errors.Join(checkID("instance", inst), checkID("hardware id", hw)); err != nil {
-			return "", "", fmt.Errorf("certificate names %q: %w", u, err)
+		if err := errors.Join(checkID("instance", inst), checkID("hardware ID", hw)); err != nil {
+			return "", "", fmt.Errorf("certificate URI %q: %w", u, err)
 		}
 		if inst != leaf.Subject.CommonName {
-			return "", "", fmt.Errorf("certificate of %q names %q", leaf.Subject.CommonName, u)
+			return "", "", fmt.Errorf("certificate for %q has mismatched URI %q", leaf.Subject.CommonName, u)
 		}
 		return inst, hw, nil
 	}
-	return "", "", fmt.Errorf("certificate of %q is none of muster's: it has no muster: URI", leaf.Subject)
+	return "", "", fmt.Errorf("certificate for %q was not issued by muster: it has no muster: URI", leaf.Subject)
 }
 
 func encodePEM(kind string, der []byte) []byte {
@@ -108,7 +108,7 @@ func encodeKey(key ed25519.PrivateKey) ([]byte, error) {
 func parseKey(keyPEM []byte) (ed25519.PrivateKey, error) {
 	block, _ := pem.Decode(keyPEM)
 	if block == nil || block.Type != "PRIVATE KEY" {
-		return nil, errors.New("no PEM block PRIVATE KEY")
+		return nil, errors.New("no PRIVATE KEY PEM block found")
 	}
 	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 	if err != nil {

@@ -36,14 +36,14 @@ const memberKeysVersion = 1
 // ParseMemberKeys reads what Marshal wrote, here or on a control plane.
 func ParseMemberKeys(data []byte) (k MemberKeys, err error) {
 	if json.Unmarshal(data, &k) != nil { // its error may quote a key
-		return k, errors.New("the members' keys are damaged")
+		return k, errors.New("the member keys are corrupt")
 	}
 	switch wrongSize := func(key []byte) bool { return len(key) != 0 && len(key) != 32 }; {
 	case k.Version != memberKeysVersion:
-		return k, fmt.Errorf("the members' keys have version %d, this agent reads %d", k.Version, memberKeysVersion)
+		return k, fmt.Errorf("the member keys have version %d, but this agent supports version %d", k.Version, memberKeysVersion)
 	case k.State.CA != max(len(k.Lineage)-1, 0) || k.State.Rotates && k.State.CA == 0 || slices.ContainsFunc(k.Gossip, wrongSize),
 		k.CAKeys != nil && len(k.CAKeys) != len(k.trusted()):
-		return k, errors.New("the members' keys contradict their state")
+		return k, errors.New("the member keys are inconsistent with their state")
 	}
 	for i := 1; i < len(k.Lineage); i++ {
 		before, errBefore := ParseCertificate(k.Lineage[i-1])
@@ -52,7 +52,7 @@ func ParseMemberKeys(data []byte) (k MemberKeys, err error) {
 			err = ca.CheckSignatureFrom(before)
 		}
 		if err != nil {
-			return k, fmt.Errorf("agent CA %d does not follow from the one before: %w", i+1, err)
+			return k, fmt.Errorf("agent CA %d is not signed by its predecessor: %w", i+1, err)
 		}
 	}
 	return k, nil
@@ -142,7 +142,7 @@ func (k MemberKeys) Next(state member.KeyState, signs *Authority, settled []byte
 func (k MemberKeys) replace(present *Authority) (MemberKeys, *Authority, error) {
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
-		return k, nil, fmt.Errorf("making the key of the next agent CA: %w", err)
+		return k, nil, fmt.Errorf("generating the key for the next agent CA: %w", err)
 	}
 	next, err := newAuthority(fmt.Sprint("muster agent CA ", k.State.CA+2), present.specID, key)
 	if err != nil {

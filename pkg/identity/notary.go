@@ -49,7 +49,7 @@ func (n Notary) Sign(body []byte) []byte {
 // Signer is the member that signed.
 func (n Notary) Signer(body, signature []byte) (inst, hw string, err error) {
 	if len(signature) <= ed25519.SignatureSize || n.roots == nil {
-		return "", "", errors.New("it is not signed by a known member")
+		return "", "", errors.New("not signed by a known member")
 	}
 	leaf, err := x509.ParseCertificate(signature[ed25519.SignatureSize:])
 	if err == nil {
@@ -57,7 +57,7 @@ func (n Notary) Signer(body, signature []byte) (inst, hw string, err error) {
 		err = cmp.Or(leaf.CheckSignatureFrom(issuer), leaf.CheckSignature(x509.PureEd25519, statement(body), signature[:ed25519.SignatureSize]))
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("it is not signed by a member: %w", err)
+		return "", "", fmt.Errorf("not signed by a member: %w", err)
 	}
 	return namesOf(leaf)
 }

@@ -34,7 +34,7 @@ const CallTimeout = 10 * time.Second
 func New(at netip.AddrPort, caPEM []byte) (*API, error) {
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(caPEM) {
-		return nil, errors.New("making a client of the API server: the CA holds no certificate")
+		return nil, errors.New("creating the API server client: no certificate found in the CA data")
 	}
 	return Access{Server: &url.URL{Scheme: "https", Host: at.String()}, Roots: roots}.API(), nil
 }
@@ -78,7 +78,7 @@ type StatusError struct {
 
 // Error says what the API server answered.
 func (e *StatusError) Error() string {
-	return fmt.Sprintf("the API server answered %d: %s", e.Code, e.Message)
+	return fmt.Sprintf("the API server returned %d: %s", e.Code, e.Message)
 }
 
 // HasCode says whether an error is an answer with this HTTP status.
@@ -118,7 +118,7 @@ func (a *API) call(ctx context.Context, method string, p Path, body []byte, out 
 	at := res.Request.URL.Path
 	data, err := ReadAnswer(res.Body)
 	if err != nil {
-		return fmt.Errorf("reading the API server's answer to %s %s: %w", method, at, err)
+		return fmt.Errorf("reading the API server response to %s %s: %w", method, at, err)
 	}
 	if res.StatusCode < 200 || res.StatusCode > 299 {
 		return statusError(res, data)
@@ -127,7 +127,7 @@ func (a *API) call(ctx context.Context, method string, p Path, body []byte, out 
 		return nil
 	}
 	if err := json.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("reading the API server's answer to %s %s: %w", method, at, err)
+		return fmt.Errorf("reading the API server response to %s %s: %w", method, at, err)
 	}
 	return nil
 }
@@ -153,7 +153,7 @@ func (a *API) send(ctx context.Context, client *http.Client, method string, p Pa
 	}
 	res, err := client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("asking the API server: %w", err)
+		return nil, fmt.Errorf("API server request failed: %w", err)
 	}
 	return res, nil
 }

@@ -107,7 +107,7 @@ func (c *collection[O]) event(e Event) error {
 		return fmt.Errorf("reading a changed object: %w", err)
 	}
 	if i.Metadata.ResourceVersion == "" {
-		return errors.New("reading what changed: an event has no resource version")
+		return errors.New("reading watch events: an event has no resource version")
 	}
 	c.version = i.Metadata.ResourceVersion
 	switch e.Type {

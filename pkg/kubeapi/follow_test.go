@@ -208,7 +208,7 @@ func TestFollowSurvivesARestore(t *testing.T) {
 		f.expect(t, "a", 0)
 		time.Sleep(10 * time.Second)
 		f.expect(t, "a b", 2)
-		if !strings.Contains(f.lost[0], "said nothing for 3m0s") {
+		if !strings.Contains(f.lost[0], "no data received from the API server for 3m0s") {
 			t.Errorf("lost: %q", f.lost)
 		}
 	})

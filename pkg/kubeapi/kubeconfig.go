@@ -71,7 +71,7 @@ func Kubeconfig(server string, caPEM []byte, user User) ([]byte, error) {
 		return nil, fmt.Errorf("the server is %q, expected https://host:port", server)
 	}
 	if !x509.NewCertPool().AppendCertsFromPEM(caPEM) {
-		return nil, errors.New("the cluster CA holds no certificate")
+		return nil, errors.New("no certificate found in the cluster CA data")
 	}
 	c := kubeconfig{
 		APIVersion: "v1", Kind: "Config", CurrentContext: "muster",
@@ -123,15 +123,15 @@ func parse(data []byte, read func(string) ([]byte, error)) (Access, error) {
 		}
 		ca, err := inlineOrFile(n.Cluster.CAData, n.Cluster.CAFile, read)
 		if err != nil {
-			return Access{}, fmt.Errorf("cluster %q: its CA: %w", n.Name, err)
+			return Access{}, fmt.Errorf("cluster %q: CA: %w", n.Name, err)
 		}
 		a.Server, a.Roots = u, x509.NewCertPool()
 		if !a.Roots.AppendCertsFromPEM(ca) {
-			return Access{}, fmt.Errorf("cluster %q: its CA holds no certificate", n.Name)
+			return Access{}, fmt.Errorf("cluster %q: no certificate found in the CA data", n.Name)
 		}
 	}
 	if a.Server == nil {
-		return Access{}, fmt.Errorf("the current context %q names no cluster of the file", c.CurrentContext)
+		return Access{}, fmt.Errorf("no cluster found for the current context %q", c.CurrentContext)
 	}
 	for _, n := range c.Users {
 		if n.Name != userName || n.User.CertData == "" && n.User.CertFile == "" {
@@ -139,11 +139,11 @@ func parse(data []byte, read func(string) ([]byte, error)) (Access, error) {
 		}
 		cert, err := inlineOrFile(n.User.CertData, n.User.CertFile, read)
 		if err != nil {
-			return Access{}, fmt.Errorf("user %q: its certificate: %w", n.Name, err)
+			return Access{}, fmt.Errorf("user %q: client certificate: %w", n.Name, err)
 		}
 		key, err := inlineOrFile(n.User.KeyData, n.User.KeyFile, read)
 		if err != nil {
-			return Access{}, fmt.Errorf("user %q: its key: %w", n.Name, err)
+			return Access{}, fmt.Errorf("user %q: client key: %w", n.Name, err)
 		}
 		pair, err := tls.X509KeyPair(cert, key)
 		if err != nil {
@@ -169,11 +169,11 @@ func inlineOrFile(data, file string, read func(string) ([]byte, error)) ([]byte,
 	case data != "":
 		raw, err := base64.StdEncoding.DecodeString(data)
 		if err != nil {
-			return nil, errors.New("it is not base64")
+			return nil, errors.New("not valid base64")
 		}
 		return raw, nil
 	case file != "":
 		return read(file)
 	}
-	return nil, errors.New("it is missing")
+	return nil, errors.New("not set")
 }

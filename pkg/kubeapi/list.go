@@ -15,7 +15,7 @@ const (
 	pageSize    = 250
 )
 
-var errLongAnswer = fmt.Errorf("it is longer than %d MiB", answerLimit>>20)
+var errLongAnswer = fmt.Errorf("response exceeds %d MiB", answerLimit>>20)
 
 // ReadAnswer reads all of an answer; one that is longer than the limit is an error, and
 // never half of it.

@@ -69,7 +69,7 @@ func TestLargeObjectsComeWhole(t *testing.T) {
 
 func TestAnswerIsNeverCut(t *testing.T) {
 	_, err := List[named](t.Context(), manyNodes(t, 1, 33<<20, 0), At("/api/v1/nodes"))
-	if err == nil || !strings.Contains(err.Error(), "it is longer than 32 MiB") {
+	if err == nil || !strings.Contains(err.Error(), "response exceeds 32 MiB") {
 		t.Error(err)
 	}
 }

@@ -38,7 +38,7 @@ func (a *API) Names(ctx context.Context, p Path, from string) (Names, error) {
 	defer res.Body.Close()
 	data, err := ReadAnswer(res.Body)
 	if err != nil {
-		return Names{}, fmt.Errorf("reading the API server's answer to GET %s: %w", res.Request.URL.Path, err)
+		return Names{}, fmt.Errorf("reading the API server response to GET %s: %w", res.Request.URL.Path, err)
 	}
 	var page struct {
 		Metadata struct {
@@ -55,7 +55,7 @@ func (a *API) Names(ctx context.Context, p Path, from string) (Names, error) {
 	case res.StatusCode != http.StatusOK:
 		return Names{}, &StatusError{Code: res.StatusCode, Message: Sentence(data)}
 	case err != nil:
-		return Names{}, fmt.Errorf("reading the API server's answer to GET %s: %w", res.Request.URL.Path, err)
+		return Names{}, fmt.Errorf("reading the API server response to GET %s: %w", res.Request.URL.Path, err)
 	}
 	out := Names{Next: next, Left: page.Metadata.RemainingItemCount}
 	for _, i := range page.Items {
@@ -85,7 +85,7 @@ func (a *API) Lines(ctx context.Context, p Path, each func(line string) (more bo
 		}
 	}
 	if err := s.Err(); err != nil {
-		return fmt.Errorf("reading the API server's answer to GET %s: %w", res.Request.URL.Path, err)
+		return fmt.Errorf("reading the API server response to GET %s: %w", res.Request.URL.Path, err)
 	}
 	return nil
 }

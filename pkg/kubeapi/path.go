@@ -24,7 +24,7 @@ func At(path constant) Path { return Path{string(path)} }
 func (p Path) String() string { return p.text }
 
 // ErrInvalidName is the error of a call to the zero Path.
-var ErrInvalidName = errors.New("nothing in Kubernetes can have this name")
+var ErrInvalidName = errors.New("not a valid Kubernetes object name")
 
 // objectName matches the names of all kinds of objects that are used here, among them
 // addresses such as 2001:db8::.

@@ -41,9 +41,9 @@ const (
 )
 
 var (
-	errSilent = errors.New("the API server said nothing for " + silence.String())
-	errSlow   = errors.New("the API server did not answer within " + CallTimeout.String())
-	errLong   = fmt.Errorf("an event is longer than %d MiB", eventLimit>>20)
+	errSilent = errors.New("no data received from the API server for " + silence.String())
+	errSlow   = errors.New("the API server did not respond within " + CallTimeout.String())
+	errLong   = fmt.Errorf("watch event exceeds %d MiB", eventLimit>>20)
 )
 
 // Watch hands on the events of a collection after a resource version, or everything
@@ -99,7 +99,7 @@ func events(body io.Reader, cancel context.CancelCauseFunc, each func(Event) err
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("reading what changed: %w", err)
+			return fmt.Errorf("reading watch events: %w", err)
 		}
 		quiet.Reset(silence)
 		if e.Type == "ERROR" {

@@ -51,7 +51,7 @@ func (l *List) check(inst string) error {
 	if !l.revoked[inst] {
 		return nil
 	}
-	return fmt.Errorf("instance %s was removed from this cluster and its certificate is revoked: switch the server off, or reinstall it to come back as a new instance", inst)
+	return fmt.Errorf("instance %s was removed from this cluster and its certificate is revoked: power off the server, or reinstall it to rejoin as a new instance", inst)
 }
 
 // Add revokes instances and closes the connections that they have at this
@@ -213,14 +213,14 @@ func Parse(data []byte) ([]member.Revoked, error) {
 		return nil, fmt.Errorf("reading the list of revoked instances: %w", err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, fmt.Errorf("reading the list of revoked instances: something follows its end")
+		return nil, fmt.Errorf("reading the list of revoked instances: unexpected trailing data")
 	}
 	if f.Version != fileVersion {
-		return nil, fmt.Errorf("reading the list of revoked instances: it has version %d, this bootstrap knows version %d", f.Version, fileVersion)
+		return nil, fmt.Errorf("reading the list of revoked instances: found version %d, but this binary supports version %d", f.Version, fileVersion)
 	}
 	for i, r := range f.Revoked {
 		if r.Inst == "" {
-			return nil, fmt.Errorf("reading the list of revoked instances: entry %d names nobody", i+1)
+			return nil, fmt.Errorf("reading the list of revoked instances: entry %d has no instance", i+1)
 		}
 	}
 	return f.Revoked, nil

@@ -27,9 +27,9 @@ const Database = "etcd.db"
 
 // Errors of a file that cannot be restored from.
 var (
-	ErrDamaged      = errors.New("it is damaged")
-	ErrTruncated    = errors.New("it is cut short")
-	ErrOtherCluster = errors.New("it belongs to another cluster")
+	ErrDamaged      = errors.New("the snapshot is corrupt")
+	ErrTruncated    = errors.New("the snapshot is truncated")
+	ErrOtherCluster = errors.New("the snapshot belongs to another cluster")
 )
 
 // checkDatabase compares what etcd sent with the sha256 that it sent last.
@@ -45,7 +45,7 @@ func checkDatabase(path string, stopped stopFunc) error {
 	}
 	const sector = 512
 	if info.Size()%sector != sha256.Size {
-		return fmt.Errorf("%w: etcd's database ends after %d bytes, without its checksum", ErrTruncated, info.Size())
+		return fmt.Errorf("%w: the etcd database ends after %d bytes and has no checksum", ErrTruncated, info.Size())
 	}
 	hash := sha256.New()
 	if _, err := io.CopyN(hash, stopped.reader(f), info.Size()-sha256.Size); err != nil {
@@ -53,7 +53,7 @@ func checkDatabase(path string, stopped stopFunc) error {
 	}
 	sum, err := io.ReadAll(f)
 	if err == nil && !bytes.Equal(sum, hash.Sum(nil)) {
-		err = fmt.Errorf("%w: etcd's database does not match its checksum", ErrDamaged)
+		err = fmt.Errorf("%w: the etcd database does not match its checksum", ErrDamaged)
 	}
 	return err
 }
@@ -120,7 +120,7 @@ func unpack(file, dir string, stopped stopFunc, keys ...age.Identity) error {
 	// Decryption cannot tell a lost end from a changed one.
 	if described, err := readDescription(file + descriptionSuffix); err == nil {
 		if info, err := f.Stat(); err == nil && info.Size() < described.Size {
-			return fmt.Errorf("%w: it has %d of %d bytes", ErrTruncated, info.Size(), described.Size)
+			return fmt.Errorf("%w: found %d of %d bytes", ErrTruncated, info.Size(), described.Size)
 		}
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {

@@ -106,8 +106,8 @@ func TestMinIO(t *testing.T) {
 		"wrong secret":        {small, func(b *Bucket) { b.SecretAccessKey = "wrong" }, "lab", "403 SignatureDoesNotMatch"},
 		"wrong key":           {inParts, func(b *Bucket) { b.AccessKeyID = "nobody" }, "lab", "403 InvalidAccessKeyId"},
 		"wrong bucket":        {small, func(b *Bucket) { b.Bucket = "other" }, "lab", "404 NoSuchBucket"},
-		"damaged file":        {small, damage, "lab", "the file is damaged"},
-		"damaged file, parts": {inParts, damage, "lab", "it is damaged"},
+		"damaged file":        {small, damage, "lab", "the file is corrupt"},
+		"damaged file, parts": {inParts, damage, "lab", "the snapshot is corrupt"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := base

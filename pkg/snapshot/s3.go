@@ -58,7 +58,7 @@ func (b Bucket) Upload(ctx context.Context, by string) error {
 		}
 		one := list[i]
 		if err := b.put(ctx, one); err != nil {
-			return fmt.Errorf("uploading %s to the bucket %s: %w", one.Name(), b.Bucket, err)
+			return fmt.Errorf("uploading %s to bucket %s: %w", one.Name(), b.Bucket, err)
 		}
 		one.Uploaded, sent[one.SHA256] = true, true
 		if err := b.From.describe(one); err != nil {
@@ -135,7 +135,7 @@ func (o *object) putParts(ctx context.Context, f io.ReaderAt, one member.Snapsho
 	defer cancel()
 	var refused *s3Error
 	if _, abort := o.call(ctx, http.MethodDelete, upload, payloadOf(nil)); abort != nil && (!errors.As(abort, &refused) || refused.Code != "NoSuchUpload") {
-		return fmt.Errorf("%w; aborting the upload failed too, so its parts stay until a lifecycle rule removes them", err)
+		return fmt.Errorf("%w; aborting the upload also failed, so its parts remain until a lifecycle rule removes them", err)
 	}
 	return err
 }
@@ -163,7 +163,7 @@ func (o *object) sendParts(ctx context.Context, upload url.Values, f io.ReaderAt
 		list.Part = append(list.Part, part{number, etag})
 	}
 	if sum := hex.EncodeToString(whole.Sum(nil)); sum != one.SHA256 {
-		return fmt.Errorf("%w: its sha256 is %s, expected %q; remove the file, and run bootstrap snapshot", ErrDamaged, sum, one.SHA256)
+		return fmt.Errorf("%w: sha256 is %s, expected %q; remove the file and run bootstrap snapshot", ErrDamaged, sum, one.SHA256)
 	}
 	body, err := xml.Marshal(list)
 	if err != nil {

@@ -78,7 +78,7 @@ func reply(w http.ResponseWriter, status int, body string, header ...string) boo
 }
 
 func TestOnlyS3AnswersCount(t *testing.T) {
-	const page, notS3 = "<!doctype html><html><title>Sign in</title></html>", "not as S3 does"
+	const page, notS3 = "<!doctype html><html><title>Sign in</title></html>", "without a valid S3 response"
 	s := newService(t)
 	for _, row := range []struct {
 		status     int
@@ -90,10 +90,10 @@ func TestOnlyS3AnswersCount(t *testing.T) {
 		{200, `{"ok":true}`, notS3, []string{"ETag", `"5f3-264"`}},
 		{200, "", notS3, nil},
 		{200, "", notS3, []string{"ETag", `W/"0-2jmj7l5"`}},
-		{200, "<Error><Code>InternalError</Code></Error>", "answers 200 InternalError", []string{"ETag", `"a"`}},
-		{201, "", "answers 201 and stored nothing", []string{"ETag", `"a"`}},
-		{302, "", "follows no redirects", []string{"Location", "/login"}},
-		{403, "<Error><Code>sesame\n!</Code><Message>sesame</Message></Error>", "answers 403 and stored nothing", nil},
+		{200, "<Error><Code>InternalError</Code></Error>", "returned 200 InternalError", []string{"ETag", `"a"`}},
+		{201, "", "returned 201 (nothing was stored)", []string{"ETag", `"a"`}},
+		{302, "", "does not follow redirects", []string{"Location", "/login"}},
+		{403, "<Error><Code>sesame\n!</Code><Message>sesame</Message></Error>", "returned 403 (nothing was stored)", nil},
 	} {
 		for _, s.partSize = range []int64{0, size / 2} {
 			s.methods, s.before = nil, func(w http.ResponseWriter, _ *http.Request) bool {
@@ -130,7 +130,7 @@ func TestRegionFromTheError(t *testing.T) {
 	s.before = func(w http.ResponseWriter, _ *http.Request) bool {
 		return reply(w, 301, "<Error><Code>PermanentRedirect</Code></Error>", "X-Amz-Bucket-Region", "fr-par")
 	}
-	s.upload(t.Context(), t, "the bucket is in the region fr-par")
+	s.upload(t.Context(), t, "the bucket is in region fr-par")
 	s.before = func(w http.ResponseWriter, r *http.Request) bool {
 		return !strings.Contains(r.Header.Get("Authorization"), "/fr-par/") &&
 			reply(w, 400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>fr-par</Region></Error>")
@@ -153,12 +153,12 @@ func TestMultipart(t *testing.T) {
 		"a part always fails": {fails: part2, times: 9, status: 503, want: "part 2: https://s3.example.net answers 503", methods: "POST PUT PUT PUT PUT DELETE"},
 		"a part is refused":   {fails: part2, times: 9, status: 403, want: "answers 403", methods: "POST PUT PUT DELETE"},
 		"the abort is refused too": {fails: func(r *http.Request) bool { return r.Method != "POST" }, times: 9, status: 403,
-			want: "its parts stay", methods: "POST PUT DELETE"},
+			want: "its parts remain", methods: "POST PUT DELETE"},
 		"an error inside a 200": {fails: completes, times: 1, status: 200, body: "<?xml version=\"1.0\"?>\n  \n<Error><Code>InternalError</Code></Error>",
-			want: "answers 200 InternalError", methods: "POST PUT PUT PUT POST DELETE"},
-		"a 200 that ends early": {fails: completes, times: 1, status: 200, body: "  \n", want: "not as S3 does", methods: "POST PUT PUT PUT POST DELETE"},
+			want: "returned 200 InternalError", methods: "POST PUT PUT PUT POST DELETE"},
+		"a 200 that ends early": {fails: completes, times: 1, status: 200, body: "  \n", want: "without a valid S3 response", methods: "POST PUT PUT PUT POST DELETE"},
 		"the agent stops":       {fails: part2, times: 1, want: "context canceled", methods: "POST PUT PUT DELETE"},
-		"the file is damaged":   {damaged: true, want: "it is damaged", methods: "POST PUT PUT PUT DELETE"},
+		"the file is damaged":   {damaged: true, want: "the snapshot is corrupt", methods: "POST PUT PUT PUT DELETE"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -210,7 +210,7 @@ func TestKeyFromSecret(t *testing.T) {
 	}
 	s.upload(t.Context(), t, "reading the Secret kube-system/muster-s3")
 	all["muster-s3"] = map[string][]byte{"secretAccessKey": []byte("sesame")}
-	s.upload(t.Context(), t, "needs the keys accessKeyID and secretAccessKey")
+	s.upload(t.Context(), t, "must contain the keys accessKeyID and secretAccessKey")
 	all["muster-s3"]["accessKeyID"] = []byte("former")
 	s.upload(t.Context(), t, "answers 403")
 	all["muster-s3"]["accessKeyID"] = []byte("rotated\n")

@@ -87,7 +87,7 @@ func (b Bucket) credentials(ctx context.Context) (aws.Credentials, error) {
 	// A Secret made from files has their final newlines.
 	key := aws.Credentials{AccessKeyID: string(bytes.TrimSpace(data["accessKeyID"])), SecretAccessKey: string(bytes.TrimSpace(data["secretAccessKey"]))}
 	if !key.HasKeys() {
-		return aws.Credentials{}, fmt.Errorf("the Secret kube-system/%s needs the keys accessKeyID and secretAccessKey: add them", b.SecretName)
+		return aws.Credentials{}, fmt.Errorf("the Secret kube-system/%s must contain the keys accessKeyID and secretAccessKey", b.SecretName)
 	}
 	return key, nil
 }
@@ -108,7 +108,7 @@ func (o *object) call(ctx context.Context, method string, query url.Values, p pa
 	if refused := (*s3Error)(nil); errors.As(err, &refused) && refused.Region != "" {
 		o.region = refused.Region
 		if a, err = o.send(ctx, method, query, p); err != nil {
-			err = fmt.Errorf("the bucket is in the region %s: %w", o.region, err)
+			err = fmt.Errorf("the bucket is in region %s: %w", o.region, err)
 		}
 	}
 	return a, err
@@ -174,7 +174,7 @@ func (o *object) request(ctx context.Context, method string, query url.Values, p
 }
 
 func (o *object) notS3() error {
-	return fmt.Errorf("%s answers 200, but not as S3 does, so the snapshot does not count as stored; set %s.endpoint to the S3 API, not to a web console", o.endpoint, s3Key)
+	return fmt.Errorf("%s returned 200 without a valid S3 response, so the snapshot is not considered stored; set %s.endpoint to the S3 API, not to a web console", o.endpoint, s3Key)
 }
 
 func (o *object) unreachable(err error) error {
@@ -200,18 +200,18 @@ func (e *s3Error) temporary() bool {
 }
 
 var s3Remedies = map[string]string{
-	"AccessDenied":              "allow the key s3:PutObject on the bucket",
+	"AccessDenied":              "grant the access key s3:PutObject on the bucket",
 	"InvalidAccessKeyId":        "check accessKeyID",
 	"SignatureDoesNotMatch":     "check secretAccessKey",
 	"NoSuchBucket":              "create the bucket, or check " + s3Key,
-	"RequestTimeTooSkewed":      "set this server's clock",
-	"XAmzContentSHA256Mismatch": "the file is damaged: remove it, and run bootstrap snapshot",
+	"RequestTimeTooSkewed":      "synchronise this server's clock",
+	"XAmzContentSHA256Mismatch": "the file is corrupt: remove it and run bootstrap snapshot",
 }
 
 func (e *s3Error) Error() string {
 	remedy := cmp.Or(s3Remedies[e.Code], "check "+s3Key)
 	if e.Status/100 == 3 {
-		remedy = "muster follows no redirects: set " + s3Key + ".endpoint and region to those of the bucket"
+		remedy = "muster does not follow redirects: set " + s3Key + ".endpoint and region to match the bucket"
 	}
-	return fmt.Sprintf("%s answers %d %s; %s", e.Endpoint, e.Status, cmp.Or(e.Code, "and stored nothing"), remedy)
+	return fmt.Sprintf("%s returned %d %s; %s", e.Endpoint, e.Status, cmp.Or(e.Code, "(nothing was stored)"), remedy)
 }

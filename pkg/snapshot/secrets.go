@@ -65,7 +65,7 @@ func verifySecrets(dir string) error {
 	keys, _ := encryption.Parse(file) // without valid keys, any Secret that needs one fails below
 	for _, secret := range sample.Kvs {
 		if err := keys.Verify(secret.Value); err != nil {
-			return fmt.Errorf("the snapshot's keys cannot decrypt the Secret %q: %w; run bootstrap snapshot to save a new one", secret.Key, err)
+			return fmt.Errorf("the snapshot's encryption keys cannot decrypt Secret %q: %w; run bootstrap snapshot to save a new snapshot", secret.Key, err)
 		}
 	}
 	return nil

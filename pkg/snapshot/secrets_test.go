@@ -57,8 +57,8 @@ func TestSnapshotHasTheKeysOfItsSecrets(t *testing.T) {
 		"a Secret has the later key": {sealed(next), next, ""},
 		"not encrypted":              {[]byte("k8s\x00hunter2"), former, ""},
 		"another provider":           {[]byte("k8s:enc:kms:v2:vault:x"), former, ""},
-		"the key is missing":         {sealed(next), former, `"/registry/secrets/default/db": it is encrypted with the key ` + next.Writes() + ", which is missing"},
-		"damaged":                    {damaged, former, "does not decrypt it"},
+		"the key is missing":         {sealed(next), former, `"/registry/secrets/default/db": encryption key ` + next.Writes() + " not found"},
+		"damaged":                    {damaged, former, "decryption with key " + former.Writes() + " failed"},
 		"truncated":                  {damaged[:45], former, "truncated"},
 	} {
 		s := newServer(t)

@@ -57,7 +57,7 @@ func readDescription(path string) (member.Snapshot, error) {
 		err = json.Unmarshal(data, &d)
 	}
 	if err == nil && d.Version != descriptionVersion {
-		err = fmt.Errorf("%s has version %d, this agent reads %d", path, d.Version, descriptionVersion)
+		err = fmt.Errorf("%s has version %d, but this agent supports version %d", path, d.Version, descriptionVersion)
 	}
 	return d.Snapshot, err
 }
@@ -123,7 +123,7 @@ func (s *Store) Receive(one member.Snapshot, from io.Reader) error {
 	_, err := s.add(one, func(w io.Writer) error {
 		n, err := io.CopyN(w, from, one.Size)
 		if errors.Is(err, io.EOF) {
-			return fmt.Errorf("%w: it has %d of %d bytes", ErrTruncated, n, one.Size)
+			return fmt.Errorf("%w: found %d of %d bytes", ErrTruncated, n, one.Size)
 		}
 		return err
 	})
@@ -142,7 +142,7 @@ func (s *Store) add(one member.Snapshot, write func(io.Writer) error) (member.Sn
 		return one, err
 	}
 	if one.SHA256 != "" && one.SHA256 != sum {
-		return one, fmt.Errorf("%w: its sha256 is %s, expected %q", ErrDamaged, sum, one.SHA256)
+		return one, fmt.Errorf("%w: sha256 is %s, expected %q", ErrDamaged, sum, one.SHA256)
 	}
 	one.Size, one.SHA256 = size, sum
 	older := slices.DeleteFunc(s.List(), func(o member.Snapshot) bool { return o.SHA256 == sum })
@@ -184,7 +184,7 @@ func (s *Store) disk() (d diskspace.Disk, err error) {
 	if s.Space == nil && s.NoReserve {
 		var stat unix.Statfs_t
 		if err := errors.Join(os.MkdirAll(s.Dir, 0o700), unix.Statfs(s.Dir, &stat)); err != nil {
-			return d, fmt.Errorf("reading the free space of %s: %w", s.Dir, err)
+			return d, fmt.Errorf("checking free space on %s: %w", s.Dir, err)
 		}
 		// The agent runs as root, which may use the reserved blocks.
 		return diskspace.Disk{Path: s.Dir, Free: int64(stat.Bfree) * int64(stat.Bsize), Capacity: int64(stat.Blocks) * int64(stat.Bsize)}, nil

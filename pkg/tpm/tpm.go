@@ -71,7 +71,7 @@ func Ask(path string, r Request) (reply Reply, err error) {
 	defer tpm2.FlushContext(tpm, ek) //nolint:errcheck // the kernel does it, too
 	other, _, _, _, _, name, err := tpm2.CreatePrimaryEx(tpm, tpm2.HandleEndorsement, tpm2.PCRSelection{}, "", "", object)
 	if err != nil {
-		return reply, fmt.Errorf("making a key in %s: %w", path, err)
+		return reply, fmt.Errorf("creating a key in %s: %w", path, err)
 	}
 	defer tpm2.FlushContext(tpm, other) //nolint:errcheck // as above
 	reply.Endorsement = &agent.Endorsement{Object: name[max(len(name)-sha256.Size, 0):]}
@@ -80,7 +80,7 @@ func Ask(path string, r Request) (reply Reply, err error) {
 	}
 	secret, err := activate(tpm, ek, other, r.Challenge)
 	if err != nil {
-		return reply, fmt.Errorf("%s cannot open the challenge: %w", path, err)
+		return reply, fmt.Errorf("%s cannot decrypt the challenge: %w", path, err)
 	}
 	// The secret stays here. Else whoever poses as a control plane would pass its own challenge on.
 	reply.Answer = mac(secret, r.Key)
@@ -124,11 +124,11 @@ func (c Challenger) secretFor(e *agent.Endorsement, key string) []byte {
 func (c Challenger) Challenge(e *agent.Endorsement, key string) ([]byte, error) {
 	public, err := x509.ParsePKIXPublicKey(e.Key)
 	if err != nil || len(e.Object) != sha256.Size {
-		return nil, errors.Join(err, errors.New("what the server shows is not of a TPM"))
+		return nil, errors.Join(err, errors.New("the server did not present a valid TPM key"))
 	}
 	credential, seed, err := credactivation.Generate(&tpm2.HashValue{Alg: tpm2.AlgSHA256, Value: e.Object}, public, int(aes128.KeyBits/8), c.secretFor(e, key))
 	if err != nil {
-		return nil, fmt.Errorf("making a challenge for the TPM: %w", err)
+		return nil, fmt.Errorf("creating a TPM challenge: %w", err)
 	}
 	return append(credential, seed...), nil // each begins with its length
 }

@@ -55,7 +55,7 @@ func (d Disk) Check(bytes int64) error {
 	if t := d.highest(); t.Name != "" {
 		reason = fmt.Sprintf("so that the kubelet does not evict pods (%s, plus a margin of %s)", t.Name, size(d.margin()))
 	}
-	return fmt.Errorf("%w for %s: %s needed, %s of %s free, and %s must stay free %s; free at least %s on that file system, or enlarge it",
+	return fmt.Errorf("%w for %s: %s needed, %s of %s free, and %s must remain free %s; free at least %s on that file system, or enlarge it",
 		ErrNoRoom, d.Path, size(bytes), size(d.Free), size(d.Capacity), size(d.Free-d.Room()), reason, size(missing))
 }
 

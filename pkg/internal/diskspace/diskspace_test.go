@@ -45,7 +45,7 @@ func TestCheckExplains(t *testing.T) {
 	if err := d.Check(4 * gib); err != nil {
 		t.Error(err)
 	}
-	const want = "not enough disk space for /var/lib/etcd: 6144 MiB needed, 20 GiB of 100 GiB free, and 16 GiB must stay free so that the kubelet " +
+	const want = "not enough disk space for /var/lib/etcd: 6144 MiB needed, 20 GiB of 100 GiB free, and 16 GiB must remain free so that the kubelet " +
 		"does not evict pods (evictionHard imagefs.available=15%, plus a margin of 1024 MiB); free at least 2048 MiB on that file system, or enlarge it"
 	if err := d.Check(6 * gib); !errors.Is(err, ErrNoRoom) || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)

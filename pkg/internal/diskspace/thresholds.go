@@ -62,7 +62,7 @@ func Parse(config []byte) (Thresholds, error) {
 			}
 			t, ok := parseThreshold(value)
 			if !ok {
-				return Thresholds{}, fmt.Errorf("%s %s is %q, which is neither a percentage nor a quantity", key, s.signal, value)
+				return Thresholds{}, fmt.Errorf("invalid %s %s value %q: must be a percentage or a quantity", key, s.signal, value)
 			}
 			t.Name = key + " " + s.signal + "=" + value
 			*s.list = append(*s.list, t)

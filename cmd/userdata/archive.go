@@ -42,7 +42,7 @@ func (a *imageArchive) add(image string, top *remote.Descriptor) error {
 		return err
 	}
 	if len(images) == 0 {
-		return cli.Exit(cli.Data, fmt.Errorf("it has no image for linux/%s; if no server needs one, say so in spec.artifacts.architectures", a.arch))
+		return cli.Exit(cli.Data, fmt.Errorf("no image for linux/%s; if no server needs this architecture, exclude it with spec.artifacts.architectures", a.arch))
 	}
 	if err := a.small(top.Manifest); err != nil {
 		return err

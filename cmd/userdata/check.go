@@ -21,27 +21,27 @@ import (
 
 var checkCommand = cli.Command{
 	Name: "check", Args: "[-f FILE] [--lock FILE] [--join] [--limit SIZE] [-o text|json]", Words: cli.Any,
-	Summary: "check a cluster file and summarise the cluster",
-	Help: `Checks a cluster file and prints every problem as FILE:LINE:COL: PATH: MESSAGE (HINT)
-on stderr, like a compiler, and marks the place in the line. A warning does not stop
-the file from being used.
-If the file has no errors, it prints a summary: servers, quorum, size.
+	Summary: "validate a cluster file and summarise the cluster",
+	Help: `Validates a cluster file. Each problem is printed to stderr as
+FILE:LINE:COL: PATH: MESSAGE (HINT), with its position marked in the source line.
+Warnings do not prevent the file from being used.
+If there are no errors, a summary is printed: servers, quorum and user-data size.
 
-With --join the file belongs to a formed cluster, which may have more control
-planes than founding servers.
+Use --join for the file of a cluster that has already formed, which may have more
+control planes than founding servers.
 
 Examples:
   userdata check -f clusters/k8s-bgp/cluster.yaml
   userdata check -f - -o json < cluster.yaml
-  userdata check --limit nocloud         # user-data of any size, on a disk
+  userdata check --limit nocloud         # no size limit: the user-data is on a disk
 
-Exit codes: 0 no errors, 1 a file cannot be read, 64 wrong command line, 65 the
-cluster file or the lock file is wrong or missing.
+Exit codes: 0 no errors, 1 a file cannot be read, 64 usage error, 65 the cluster file
+or lock file is invalid or missing.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		file := fileFlag(set)
 		lock := lockFlag(set)
-		join := set.Bool("join", false, "check the file of a formed cluster, for bootstrap apply and render --join")
+		join := set.Bool("join", false, "validate the file of an existing cluster, for bootstrap apply and render --join")
 		limit := limitFlag(set)
 		set.String("o", "text", "the output `format`: text or json")
 		return func(_ context.Context, s cli.Streams, names []string) error {
@@ -72,7 +72,7 @@ func fileFlag(set *flag.FlagSet) func(names []string) (string, error) {
 			}
 		})
 		if len(names) > 1 {
-			return "", cli.Exit(cli.Usage, fmt.Errorf("unexpected argument %q; expected one cluster file, and %q is one", names[1], names[0]))
+			return "", cli.Exit(cli.Usage, fmt.Errorf("unexpected argument %q: expected one cluster file, and %q was already given", names[1], names[0]))
 		}
 		return names[0], nil
 	}
@@ -120,7 +120,7 @@ func readCluster(s cli.Streams, file string) (string, []byte, error) {
 		data, err = os.ReadFile(file)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		err = cli.Exit(cli.Data, fmt.Errorf("%s does not exist; give the cluster file with -f, or create one with userdata init NAME", file))
+		err = cli.Exit(cli.Data, fmt.Errorf("%s does not exist; specify the cluster file with -f, or create one with userdata init NAME", file))
 	}
 	return name, data, err
 }
@@ -254,13 +254,13 @@ func (s summary) String() string {
 	} else {
 		line(s.Name, "%s: %s, %s", count(s.Servers, "server"), count(s.ControlPlanes, "control plane"), count(s.Servers-s.ControlPlanes, "worker"))
 		if s.idle {
-			line("", "ordinary pods wait until a worker joins; to run them on control planes, write servers.workloads: all")
+			line("", "workloads stay Pending until a worker joins; to run them on control planes, set servers.workloads: all")
 		}
 		line("quorum", "%d of %d must agree; %s may be absent while the cluster forms", s.Quorum, s.Electors, count(s.MayBeAbsent, "server"))
 		if s.MayBeFaulty > 0 {
-			line("", "and up to %s cannot make it form twice", count(s.MayBeFaulty, "wiped or surplus server"))
+			line("", "tolerates up to %s without a split brain", count(s.MayBeFaulty, "wiped or surplus server"))
 		} else {
-			line("", "one wiped or surplus server could make it form twice")
+			line("", "one wiped or surplus server could cause a split brain")
 		}
 	}
 	if s.Join != "" {
@@ -269,28 +269,28 @@ func (s summary) String() string {
 	line("kubernetes", "%s, pods %s, services %s", s.Kubernetes, strings.Join(s.PodRanges, " "), strings.Join(s.ServiceRanges, " "))
 	switch s.PodNetwork {
 	case cluster.PodNetworkFlannel:
-		line("network", "flannel for the pods; NetworkPolicies need calico or your own")
+		line("network", "flannel; NetworkPolicies require calico or your own pod network")
 	case cluster.PodNetworkCalico:
-		line("network", "calico for the pods, with NetworkPolicies")
+		line("network", "calico, with NetworkPolicy support")
 	}
 	switch {
 	case s.Endpoint == "":
-		line("endpoint", "the control plane's own private address")
+		line("endpoint", "the control plane's private address")
 	case s.Announced:
 		line("endpoint", "%s, announced by the control planes", s.Endpoint)
 	default:
-		line("endpoint", "%s, routed to the control planes by something else", s.Endpoint)
+		line("endpoint", "%s, routed to the control planes externally", s.Endpoint)
 	}
 	switch {
 	case s.AgentURLs > 0:
-		line("agent", "from %s, pinned for %s", count(s.AgentURLs, "URL"), strings.Join(s.AgentPinned, " and "))
+		line("agent", "downloaded from %s, pinned for %s", count(s.AgentURLs, "URL"), strings.Join(s.AgentPinned, " and "))
 	case len(s.AgentPinned) > 0:
-		line("agent", "not downloaded: it must be in the image, pinned for %s", strings.Join(s.AgentPinned, " and "))
+		line("agent", "not downloaded: must be in the image, pinned for %s", strings.Join(s.AgentPinned, " and "))
 	default:
-		line("agent", "not downloaded: it must be in the image")
+		line("agent", "not downloaded: must be in the image")
 	}
 	if s.Locked > 0 {
-		line("lock", "%s that servers install where the image lacks them", count(s.Locked, "artifact"))
+		line("lock", "%s, installed if missing from the image", count(s.Locked, "artifact"))
 	} else {
 		line("programs", "not downloaded: Kubernetes must be in the image (or run userdata lock)")
 	}
@@ -311,7 +311,7 @@ func sizeOnceFormed(founders, controlPlanes int) string {
 func count(n int, noun string) string {
 	switch n {
 	case 0:
-		return "no " + noun
+		return "no " + noun + "s"
 	case 1:
 		return "1 " + noun
 	}

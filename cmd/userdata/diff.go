@@ -15,24 +15,24 @@ import (
 
 var diffCommand = cli.Command{
 	Name: "diff", Args: "OLD [NEW] [--exit-code] [-o text|json]", Words: cli.Any,
-	Summary: "show what a changed cluster file means for running servers",
-	Help: `Compares two cluster files, or a cluster file and user-data that was rendered, and
-shows for every changed field how far the change reaches: whether a running
-cluster adopts it, whether it applies only to servers that boot with new user-data,
-or whether it needs a new cluster. NEW defaults to cluster.yaml; - reads
-standard input. Defaults count as if they were written out. Secrets are not shown.
+	Summary: "show how a change to the cluster file affects running servers",
+	Help: `Compares two cluster files, or a cluster file and rendered user-data. For each
+changed field, shows whether the change can be applied to a running cluster, affects
+only servers that boot with new user-data, or requires a new cluster.
+NEW defaults to cluster.yaml; use - to read standard input. Omitted fields are
+compared by their default values. Secrets are not shown.
 
 Examples:
   userdata diff user-data                      # what changed since it was rendered
   git show HEAD:cluster.yaml | userdata diff - cluster.yaml
   userdata diff old.yaml new.yaml -o json | jq -e '.effect != "new-cluster"'
 
-Exit codes: 0 done, 1 a file cannot be read, or something differs (--exit-code), 64 wrong command
-line, 65 a file is wrong or missing.
+Exit codes: 0 success, 1 a file cannot be read or the files differ (--exit-code),
+64 usage error, 65 a file is invalid or missing.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		set.String("o", "text", "the output `format`: text or json")
-		code := set.Bool("exit-code", false, "exit with 1 if something differs")
+		code := set.Bool("exit-code", false, "exit with status 1 if the files differ")
 		return func(_ context.Context, s cli.Streams, names []string) error {
 			if len(names) == 0 || len(names) > 2 {
 				return cli.Exit(cli.Usage, fmt.Errorf("expected OLD and optionally NEW, got %d files", len(names)))

@@ -25,7 +25,7 @@ import (
 // it writes into dir.
 func (l locker) withImages(ctx context.Context, spec cluster.Spec, was, lock cluster.Lock, dir string) (cluster.Lock, error) {
 	if _, taken := lock.Find(cluster.AllImages); taken {
-		return lock, cli.Exit(cli.Data, fmt.Errorf("an archive in spec.artifacts.images would be pinned as %s, like that of --images; give it another name", cluster.AllImages))
+		return lock, cli.Exit(cli.Data, fmt.Errorf("an archive in spec.artifacts.images would be pinned as %s, which is reserved for --images; rename the archive", cluster.AllImages))
 	}
 	images, err := l.neededImages(ctx, spec, was, lock)
 	if err != nil {
@@ -73,13 +73,13 @@ func knownDigest(image string, was, lock cluster.Lock) string {
 func (l locker) neededImages(ctx context.Context, spec cluster.Spec, was, lock cluster.Lock) ([]cluster.LockedImage, error) {
 	images, err := l.kubernetesImages(ctx, spec, was, lock)
 	if err != nil {
-		return nil, fmt.Errorf("the images of Kubernetes: %w", err)
+		return nil, fmt.Errorf("listing the Kubernetes images: %w", err)
 	}
 	images = append(images, spec.NamedImages()...)
 	for _, a := range spec.Addons {
 		manifests, err := l.manifests(ctx, a)
 		if err != nil {
-			return nil, fmt.Errorf("the images of the add-on %s: %w", a.Name, err)
+			return nil, fmt.Errorf("listing the images of add-on %s: %w", a.Name, err)
 		}
 		images = append(images, a.ImagesIn(manifests)...)
 	}
@@ -88,10 +88,10 @@ func (l locker) neededImages(ctx context.Context, spec cluster.Spec, was, lock c
 	for _, i := range images {
 		ref, err := name.ParseReference(i.Name)
 		if err != nil {
-			return nil, cli.Exit(cli.Data, fmt.Errorf("%s: %q is not the name of a container image", i.For, i.Name))
+			return nil, cli.Exit(cli.Data, fmt.Errorf("%s: %q is not a valid container image name", i.For, i.Name))
 		}
 		if ref.Identifier() == name.DefaultTag {
-			fmt.Fprintf(l.Err, "%s: the kubelet asks a registry for %s at each start, as its tag is latest; write another tag, or imagePullPolicy: IfNotPresent\n", i.For, i.Name)
+			fmt.Fprintf(l.Err, "%s: the kubelet pulls %s on every start because its tag is latest; use another tag, or set imagePullPolicy: IfNotPresent\n", i.For, i.Name)
 		}
 	}
 	return images, nil
@@ -107,7 +107,7 @@ func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) 
 	case a.File != "":
 		data, err := os.ReadFile(filepath.Join(l.source.from, a.File))
 		if err != nil {
-			return "", fmt.Errorf("%w; it is a file of the servers' image: put a copy at that path here, or below --from", err)
+			return "", fmt.Errorf("%w; this path refers to the server image: copy the file to the same path on this machine, or under --from", err)
 		}
 		return string(data), nil
 	}
@@ -146,7 +146,7 @@ func (l locker) kubernetesImages(ctx context.Context, spec cluster.Spec, was, lo
 // fetchKubeadm lays the one for this machine at a path, verified.
 func (l locker) fetchKubeadm(ctx context.Context, spec cluster.Spec, lock cluster.Lock, to string) error {
 	if runtime.GOOS != "linux" {
-		return errors.New("only kubeadm knows them, and it runs on Linux alone; run this there, or in a container")
+		return errors.New("this requires kubeadm, which runs only on Linux; run the command on Linux or in a container")
 	}
 	wanted := spec.Wanted()
 	artifact := wanted[slices.IndexFunc(wanted, func(a cluster.Artifact) bool { return a.Name == "kubeadm" })]
@@ -184,7 +184,7 @@ func (l locker) archives(ctx context.Context, spec cluster.Spec, images []cluste
 			if digest, err = l.writeArchive(ctx, file, images, arch); err != nil {
 				return pin, err
 			}
-			fmt.Fprintf(l.Out, "wrote %s: %s, %d MB; bootstrap bake finds it there, servers at %s\n", file, count(len(images), "image"), digest.Size/1e6, a.At(arch)[0])
+			fmt.Fprintf(l.Out, "wrote %s: %s, %d MB; bootstrap bake reads it from this path, servers download it from %s\n", file, count(len(images), "image"), digest.Size/1e6, a.At(arch)[0])
 		}
 		pin.Set(arch, digest)
 	}

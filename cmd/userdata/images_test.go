@@ -143,13 +143,13 @@ func TestLockImages(t *testing.T) {
 	g.expect(cli.Failed, "web: nginx: ", "lock")
 	g.push("docker.io/library/nginx:latest", "amd64")
 	g.expect(cli.Data, "is stale", "lock", "--check")
-	g.expect(cli.Data, "nginx: it has no image for linux/arm64", "lock")
+	g.expect(cli.Data, "nginx: no image for linux/arm64", "lock")
 	g.push("docker.io/library/nginx:latest", "amd64", "arm64")
-	g.expect(0, "as its tag is latest", "lock")
+	g.expect(0, "because its tag is latest", "lock")
 	if _, names, _ := g.archive("amd64"); names["docker.io/library/nginx:latest"] == "" || names["docker.io/library/nginx:1"] != "" {
 		t.Errorf("the archive has %v", names)
 	}
 
 	g.files["/tool.yaml"] += "# another\n"
-	g.expect(cli.Data, "the images of the add-on tool: MIRROR/tool.yaml has sha256 ", "lock")
+	g.expect(cli.Data, "listing the images of add-on tool: MIRROR/tool.yaml has sha256 ", "lock")
 }

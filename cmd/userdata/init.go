@@ -19,24 +19,24 @@ import (
 var initCommand = cli.Command{
 	Name: "init", Args: "NAME [--dir DIR] [--servers N] [--control-planes K]", Words: cli.Any,
 	Summary: "create a commented cluster file and a secret",
-	Help: `Writes cluster.yaml, with comments, a new random id, and example addresses to
-change; NAME.secret (0600), the secret with which servers form the cluster; and
-NAME.invite-key (0600), with which you invite later ones. It never prompts and never
-overwrites a file.
+	Help: `Creates three files: cluster.yaml, with comments, a new random ID and example
+addresses to replace; NAME.secret (0600), the secret that servers use to form the
+cluster; and NAME.invite-key (0600), the key that signs invitations for servers added
+later. The command never prompts and never overwrites a file.
 
 Examples:
   userdata init k8s-bgp
   userdata init lab --dir clusters/lab --servers 3 --control-planes 1
 
-Exit codes: 0 done, 1 a file cannot be written, 64 wrong command line, 65 a file exists already.
+Exit codes: 0 success, 1 a file cannot be written, 64 usage error, 65 a file already exists.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		dir := set.String("dir", ".", "the `directory` to write to, created if missing")
-		servers := set.Int("servers", 5, "the number of servers that will boot with the user-data, workers included: `N`")
-		planes := set.Int("control-planes", 3, "the number of control planes among them: `K`, 1 or 3")
+		servers := set.Int("servers", 5, "the number `N` of servers that will boot with the user-data, including workers")
+		planes := set.Int("control-planes", 3, "the number `K` of control planes among those servers: 1 or 3")
 		return func(_ context.Context, s cli.Streams, names []string) error {
 			if len(names) != 1 {
-				return cli.Exit(cli.Usage, fmt.Errorf("expected one NAME, the cluster's, got %d; for example: userdata init k8s-bgp", len(names)))
+				return cli.Exit(cli.Usage, fmt.Errorf("expected one cluster NAME, got %d; for example: userdata init k8s-bgp", len(names)))
 			}
 			return initialise(s, names[0], *dir, *servers, *planes)
 		}
@@ -82,8 +82,8 @@ func initialise(s cli.Streams, name, dir string, servers, planes int) error {
 		return errors.Join(err, os.Remove(key), os.Remove(inviteKey))
 	}
 	_, err = fmt.Fprintf(s.Out, `wrote %s: change the lines marked CHANGE
-wrote %s: it goes into user-data; keep it out of version control
-wrote %s: it signs invitations, and stays with you
+wrote %s: included in the user-data; keep it out of version control
+wrote %s: signs invitations; keep it private
 next: userdata check -f %s
 `, spec, key, inviteKey, spec)
 	return err
@@ -93,7 +93,7 @@ next: userdata check -f %s
 func create(path string, data []byte, mode fs.FileMode) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if errors.Is(err, fs.ErrExist) {
-		return cli.Exit(cli.Data, fmt.Errorf("%s exists already, and init never overwrites a file; choose another --dir, or remove it if its cluster is gone", path))
+		return cli.Exit(cli.Data, fmt.Errorf("%s already exists; choose another --dir, or remove the file if its cluster no longer exists", path))
 	} else if err != nil {
 		return err
 	}

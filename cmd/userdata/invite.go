@@ -24,25 +24,26 @@ const inviteSuffix = ".invite-key"
 
 var inviterCommand = cli.Command{
 	Name: "inviter", Args: "[-f FILE] [--invite-key FILE]", Words: cli.Any,
-	Summary: "print your public key for invitations, and create it if missing",
-	Help: `Prints the public half of the key with which userdata render --join --for signs
-invitations. Put it into spec.servers.enrol.inviters, and give a running cluster the
-file with bootstrap apply. If NAME.invite-key does not exist beside the cluster file, it
-is created (0600). That key never goes into user-data. userdata init does all this.
+	Summary: "print your public invitation key, creating the key if needed",
+	Help: `Prints the public part of the key that userdata render --join --for uses to sign
+invitations. Add it to spec.servers.enrol.inviters, then run bootstrap apply to update a
+running cluster. If there is no NAME.invite-key next to the cluster file, it is created
+(0600). The private key is never included in user-data. For a new cluster, userdata init
+creates the key and adds it to the cluster file.
 
 Examples:
   userdata inviter
-  userdata inviter --invite-key ~/keys/anna.invite-key     # one for each operator
+  userdata inviter --invite-key ~/keys/anna.invite-key     # one key per operator
 
-Exit codes: 0 done, 1 a file cannot be read or written, 64 wrong command line, 65 the
-cluster file or the key is wrong.
+Exit codes: 0 success, 1 a file cannot be read or written, 64 usage error, 65 the
+cluster file or key is invalid.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		file := fileFlag(set)
 		var i invite
 		var secrets secretFiles
 		i.keyFlag(set)
-		set.StringVar(&secrets.identity, "identity", "", "the `file` with the age identity that decrypts a key named *.age")
+		set.StringVar(&secrets.identity, "identity", "", "the age identity `file` used to decrypt a key named *.age")
 		return func(_ context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
 			if err != nil {
@@ -61,12 +62,12 @@ type invite struct {
 }
 
 func (i *invite) keyFlag(set *flag.FlagSet) {
-	set.StringVar(&i.key, "invite-key", "", "the `file` with your key for invitations (default: NAME"+inviteSuffix+" beside the cluster file)")
+	set.StringVar(&i.key, "invite-key", "", "the invitation key `file` (default: NAME"+inviteSuffix+" next to the cluster file)")
 }
 
 func (i *invite) flags(set *flag.FlagSet) {
 	i.keyFlag(set)
-	set.DurationVar(&i.lasts, "for", 0, "add an invitation that ends after this `time`, such as 48h; with --join and --servers")
+	set.DurationVar(&i.lasts, "for", 0, "add an invitation that expires after this `time`, such as 48h; requires --join and --servers")
 	set.IntVar(&i.servers, "servers", 0, "the `number` of servers that the invitation admits")
 }
 
@@ -78,11 +79,11 @@ func (i invite) check(join bool) error {
 	case i == invite{}:
 		return nil
 	case !join || i.lasts == 0 || i.servers == 0:
-		return cli.Wrong(errors.New("an invitation needs --join, --for and --servers, such as --join --ca HASH --for 48h --servers 5"))
+		return cli.Wrong(errors.New("an invitation requires --join, --for and --servers, such as --join --ca HASH --for 48h --servers 5"))
 	case i.lasts < time.Second || i.lasts > longestInvitation:
-		return cli.Wrong(fmt.Errorf("--for %s: expected 1s to %.0fh", i.lasts, longestInvitation.Hours()))
+		return cli.Wrong(fmt.Errorf("--for %s: must be between 1s and %.0fh", i.lasts, longestInvitation.Hours()))
 	case i.servers < 1 || i.servers > math.MaxUint16:
-		return cli.Wrong(fmt.Errorf("--servers %d: expected 1 to %d", i.servers, math.MaxUint16))
+		return cli.Wrong(fmt.Errorf("--servers %d: must be between 1 and %d", i.servers, math.MaxUint16))
 	}
 	return nil
 }
@@ -95,7 +96,7 @@ func (i invite) path(file, name string) string {
 }
 
 func readInviteKey(path string, secrets secretFiles) (key cluster.Secret, public string, err error) {
-	if key, err = secrets.readSecret(path, "userdata inviter creates it; name another with --invite-key", cluster.ParseSecret); err == nil {
+	if key, err = secrets.readSecret(path, "create it with userdata inviter, or specify another file with --invite-key", cluster.ParseSecret); err == nil {
 		public, err = invitation.Public(key.Reveal())
 	}
 	return key, public, err
@@ -128,7 +129,7 @@ func (i invite) printPublic(s cli.Streams, file string, secrets secretFiles) (er
 	if _, missing := os.Stat(path); !errors.Is(missing, fs.ErrNotExist) {
 		_, public, err = readInviteKey(path, secrets)
 	} else if public, err = newInviteKey(path); err == nil {
-		fmt.Fprintf(s.Err, "wrote %s: keep it out of version control, and put this into spec.servers.enrol.inviters:\n", path)
+		fmt.Fprintf(s.Err, "wrote %s: keep it out of version control, and add this public key to spec.servers.enrol.inviters:\n", path)
 	}
 	if err == nil {
 		_, err = fmt.Fprintln(s.Out, public)
@@ -141,7 +142,7 @@ func (i invite) sign(s cli.Streams, r renderFlags, c *cluster.Cluster) error {
 	enrol := c.Spec.Servers.Enrol
 	if i.lasts == 0 {
 		if enrol.By == cluster.EnrolKnown && c.Spec.Join.CA != "" && c.Spec.Join.Invitation == "" {
-			fmt.Fprintln(s.Err, "note: this has no invitation, so new hardware waits for bootstrap approve; --for 48h --servers 5 adds one")
+			fmt.Fprintln(s.Err, "note: this user-data has no invitation, so new hardware must be approved with bootstrap approve; to add one, use --for 48h --servers 5")
 		}
 		return nil
 	}
@@ -151,18 +152,18 @@ func (i invite) sign(s cli.Streams, r renderFlags, c *cluster.Cluster) error {
 	case err != nil:
 		return err
 	case enrol.By != cluster.EnrolKnown:
-		return cli.Exit(cli.Data, fmt.Errorf("%s leaves the door open, so an invitation would limit nothing: set spec.servers.enrol.by: known, or remove --for and --servers", r.file))
+		return cli.Exit(cli.Data, fmt.Errorf("the join policy in %s is open, so an invitation would have no effect: set spec.servers.enrol.by: known, or remove --for and --servers", r.file))
 	case !slices.Contains(enrol.Inviters, public):
-		return cli.Exit(cli.Data, fmt.Errorf("the cluster would refuse this invitation: add %s, the public half of %s, to spec.servers.enrol.inviters, and run bootstrap apply", public, path))
+		return cli.Exit(cli.Data, fmt.Errorf("the cluster would reject this invitation: add %s, the public key of %s, to spec.servers.enrol.inviters, and run bootstrap apply", public, path))
 	}
 	one := invitation.Invitation{Until: time.Now().Add(i.lasts).Unix(), Servers: uint16(i.servers), Workers: member.Role(r.role) == member.Worker}
 	rand.Read(one.ID[:]) //nolint:errcheck // crypto/rand.Read never fails
 	text, err := one.Sign(key.Reveal(), invitation.Cluster{SpecID: c.Spec.ID, CA: c.Spec.Join.CA})
 	c.Spec.Join.Invitation = cluster.Secret(text)
-	roles := "as workers, or as control planes where a place is free (--role worker prevents that)"
+	roles := "as workers, or as control planes if the cluster has too few (use --role worker to prevent this)"
 	if one.Workers {
 		roles = "as workers"
 	}
-	fmt.Fprintf(s.Err, "note: until %s UTC this admits %s, whoever reads it, %s\n", one.End().Format(time.DateTime), count(i.servers, "server"), roles)
+	fmt.Fprintf(s.Err, "note: until %s UTC, anyone with this user-data can add %s %s\n", one.End().Format(time.DateTime), count(i.servers, "server"), roles)
 	return err
 }

@@ -22,53 +22,53 @@ import (
 
 var lockCommand = cli.Command{
 	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--images] [--registry HOST] [--check | --list]", Words: cli.Any,
-	Summary: "pin what servers install by sha256, in a lock file",
-	Help: `Downloads kubeadm, kubelet and kubectl of spec.kubernetes.version, containerd, runc,
-the CNI plugins, crictl, the agent and what spec.artifacts names, for each
-architecture, compares each with the checksum that its project publishes, and
-writes cluster.lock.yaml beside cluster.yaml. What is already pinned is not
-downloaded again. If a file is unavailable, or is not what was published,
-nothing is written. Commit the lock file: check and render read it.
+	Summary: "pin the artifacts that servers install by sha256 in a lock file",
+	Help: `Downloads kubeadm, kubelet and kubectl for spec.kubernetes.version, containerd, runc,
+the CNI plugins, crictl, the agent and the files listed in spec.artifacts, for each
+architecture. Verifies each file against its published checksum, and writes
+cluster.lock.yaml next to cluster.yaml. Files that are already pinned are not
+downloaded again. If a file is unavailable or fails verification, nothing is written.
+Commit the lock file: check and render read it.
 
-Of the pod network's images it asks their registry for the digests, with the login
-of docker, if any. Where servers have images from archives, or only mirrors are
-named, their tags do.
+Digests of the pod network images are fetched from their registry, using your docker
+credentials if present. If servers get their images from archives, or only mirrors are
+configured, these images are referenced by tag instead.
 
-With --images it pins every container image by digest: those of Kubernetes, of the pod
-network, of kube-vip and of the add-ons. It writes them into one archive for each
-architecture, beside the lock file, which servers then import instead of asking
-registries. Bake it into their image, or copy it to your mirrors. Later runs keep
-doing so until you remove "images:" from the lock file. For a new version of Kubernetes
-this needs Linux, to run its kubeadm.
+With --images, every container image is pinned by digest: those of Kubernetes, the pod
+network, kube-vip and the add-ons. The images are saved next to the lock file, in one
+archive per architecture, which servers import instead of pulling from registries.
+Bake the archive into the server image, or copy it to your mirrors. Later runs keep
+pinning images until you remove "images:" from the lock file. Pinning a new Kubernetes
+version requires Linux, because the command runs that version's kubeadm.
 
-With --from, files are read from a directory, laid out as by wget -x, or
-by the URLs' hosts and paths. For an image of the pod network the file is what crane
-manifest prints. The network is used for --images alone.
+With --from, files are read from a directory that is organised by URL host and path,
+as wget -x creates it. For a pod network image, the file is the output of crane
+manifest. Only --images still uses the network.
 
 Examples:
   userdata lock
   userdata lock --check                      # for CI: exits with 65 if the lock file is stale
-  userdata lock --list | wget -x -P mirror -i -   # the files of a mirror, checksums too
+  userdata lock --list | wget -x -P mirror -i -   # download files and checksums for a mirror
   userdata lock --from mirror
-  userdata lock --images                     # for racks without a way out
+  userdata lock --images                     # for air-gapped racks
 
-Exit codes: 0 done, 1 a file is unavailable, 64 wrong command line, 65 the cluster
-file or the lock file is wrong or missing, or a file is not what was published.
+Exit codes: 0 success, 1 a file is unavailable, 64 usage error, 65 the cluster file
+or lock file is invalid or missing, or a file fails verification.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		file, lock := fileFlag(set), lockFlag(set)
 		from := set.String("from", "", "read files from this `directory` instead of their URLs")
-		check := set.Bool("check", false, "write nothing; compare the lock file with what is published")
-		list := set.Bool("list", false, "print the URLs of all files and their checksums, one a line")
-		images := set.Bool("images", false, "pin all container images, and write their archives")
-		registry := set.String("registry", "", "ask this `host`, with a port and a path if needed, for all images, as HOST/registry.k8s.io/pause")
+		check := set.Bool("check", false, "compare the lock file with the published files, without writing it")
+		list := set.Bool("list", false, "print the URLs of all files and their checksums, one per line")
+		images := set.Bool("images", false, "pin all container images and save them to archives")
+		registry := set.String("registry", "", "pull all images from this `host` (port and path are optional), as HOST/registry.k8s.io/pause")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
 			if err != nil {
 				return err
 			}
 			if *check && *list {
-				return cli.Exit(cli.Usage, errors.New("--check and --list exclude each other: give one of them"))
+				return cli.Exit(cli.Usage, errors.New("--check and --list are mutually exclusive"))
 			}
 			l := locker{Streams: s, check: *check, images: *images, source: newSource(*from)}
 			l.source.registry = *registry
@@ -78,7 +78,7 @@ file or the lock file is wrong or missing, or a file is not what was published.
 }
 
 func lockFlag(set *flag.FlagSet) *string {
-	return set.String("lock", "", "the lock `file` (default: cluster.lock.yaml beside cluster.yaml)")
+	return set.String("lock", "", "the lock `file` (default: cluster.lock.yaml next to cluster.yaml)")
 }
 
 // lockPath is the lock file of a cluster file, "" for one on standard input.
@@ -101,7 +101,7 @@ func loadLock(file, given string) (l cluster.Lock, found bool, problems []cluste
 		if given == "" {
 			return l, false, nil, nil
 		}
-		return l, false, nil, cli.Exit(cli.Data, fmt.Errorf("the lock file %s does not exist; userdata lock writes it", path))
+		return l, false, nil, cli.Exit(cli.Data, fmt.Errorf("the lock file %s does not exist; create it with userdata lock", path))
 	} else if err != nil {
 		return l, false, nil, err
 	}
@@ -127,7 +127,7 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	}
 	path := lockPath(file, given)
 	if path == "" {
-		return cli.Exit(cli.Usage, errors.New("the cluster file comes from standard input: give the lock file with --lock"))
+		return cli.Exit(cli.Usage, errors.New("--lock is required when the cluster file is read from standard input"))
 	}
 	// Commands that only read call it an error when the named file is missing.
 	was, _, problems, err := loadLock(file, given)
@@ -172,7 +172,7 @@ func (l locker) spec(file string) (cluster.Spec, error) {
 // list prints what a mirror must hold.
 func (l locker) list(spec cluster.Spec) error {
 	for _, i := range spec.Network.Images() {
-		fmt.Fprintf(l.Err, "not a file, so not in the list: the container image %s\n", i)
+		fmt.Fprintf(l.Err, "skipping container image %s: only files are listed\n", i)
 	}
 	var lines []string
 	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
@@ -223,13 +223,13 @@ func firstDifference(old, data []byte) string {
 	a, b := strings.Split(string(old), "\n"), strings.Split(string(data), "\n")
 	for i := range max(len(a), len(b)) {
 		if i >= len(a) {
-			return fmt.Sprintf("it ends before %q", strings.TrimSpace(b[i]))
+			return fmt.Sprintf("the file ends before %q", strings.TrimSpace(b[i]))
 		}
 		if i >= len(b) || a[i] != b[i] {
 			return fmt.Sprintf("line %d: %q", i+1, strings.TrimSpace(a[i]))
 		}
 	}
-	return "nothing differs"
+	return "no differences"
 }
 
 // replace writes a file whole, or leaves the old one.
@@ -326,7 +326,7 @@ func (l locker) resolve(ctx context.Context, spec cluster.Spec, was cluster.Lock
 func ownPins(own map[string]string, pin cluster.Pin) (errs []error) {
 	for _, arch := range []string{"amd64", "arm64"} {
 		if sum := pin.For(arch).SHA256; own[arch] != "" && sum != "" && own[arch] != sum {
-			errs = append(errs, cli.Exit(cli.Data, fmt.Errorf("agent %s: its sha256 is %s, the cluster file says %s (spec.agent.sha256.%s)", arch, sum, own[arch], arch)))
+			errs = append(errs, cli.Exit(cli.Data, fmt.Errorf("agent %s: sha256 is %s, but the cluster file specifies %s (spec.agent.sha256.%s)", arch, sum, own[arch], arch)))
 		}
 	}
 	return errs

@@ -137,7 +137,7 @@ func TestLock(t *testing.T) {
 		t.Fatalf("exit %d, %s%s", code, stdout, stderr)
 	}
 	for _, arch := range []string{"amd64", "arm64"} {
-		if note := "images-core " + arch + ": there is no checksum beside MIRROR/images-" + arch + ".tar, so the file was not verified\n"; !strings.Contains(stderr, note) {
+		if note := "images-core " + arch + ": no checksum found next to MIRROR/images-" + arch + ".tar, so the file was not verified\n"; !strings.Contains(stderr, note) {
 			t.Errorf("stderr has no %q:\n%s", note, stderr)
 		}
 	}
@@ -197,8 +197,8 @@ func TestLock(t *testing.T) {
 	}
 
 	// check and render read it; a changed version is said at its place.
-	if code, stdout, stderr := b.userdata("check"); code != 0 || !strings.Contains(stdout, "agent       from 1 URL, pinned for amd64 and arm64") ||
-		!strings.Contains(stdout, "lock        8 artifacts that servers install") {
+	if code, stdout, stderr := b.userdata("check"); code != 0 || !strings.Contains(stdout, "agent       downloaded from 1 URL, pinned for amd64 and arm64") ||
+		!strings.Contains(stdout, "lock        8 artifacts, installed if missing from the image") {
 		t.Errorf("check: exit %d\n%s%s", code, stdout, stderr)
 	}
 	b.write("cluster.yaml", strings.ReplaceAll(strings.ReplaceAll(lockedSpec, "@MIRROR@", b.server.URL), "v1.36.3", "v1.36.4"))
@@ -229,13 +229,13 @@ func TestLockFaults(t *testing.T) {
 	}{
 		{"a file is missing", func(b *bench) { delete(b.files, kubelet) }, cli.Failed, "kubelet arm64: MIRROR" + kubelet + ": HTTP status 404 Not Found"},
 		{"its checksum is missing", func(b *bench) { delete(b.files, kubelet+".sha256") }, cli.Failed,
-			"kubelet arm64: its checksum: MIRROR" + kubelet + ".sha256: HTTP status 404 Not Found"},
+			"kubelet arm64: fetching the checksum: MIRROR" + kubelet + ".sha256: HTTP status 404 Not Found"},
 		{"the file is another", func(b *bench) { b.files[kubelet] = "evil" }, cli.Data,
 			"kubelet arm64: MIRROR" + kubelet + " has sha256 4e35b6f9ff8b3e2b4b6b3a1e7ab5e5f7 (4 bytes), expected " + kubeletSum + " according to MIRROR" + kubelet + ".sha256"},
 		{"the checksum is a page", func(b *bench) { b.files[kubelet+".sha256"] = "<html>404</html>" }, cli.Data,
-			"kubelet arm64: MIRROR" + kubelet + ".sha256: has no sha256; expected 64 hex digits, or lines as sha256sum prints them"},
+			"kubelet arm64: MIRROR" + kubelet + ".sha256: no sha256 found; expected 64 hex digits or sha256sum output"},
 		{"the checksum is of others", func(b *bench) { b.files[kubelet+".sha256"] = kubeletSum + "  kubectl\n" }, cli.Data,
-			"kubelet arm64: MIRROR" + kubelet + ".sha256: has the checksums of 1 other files, expected a line for kubelet"},
+			"kubelet arm64: MIRROR" + kubelet + ".sha256: contains checksums for 1 other files, but none for kubelet"},
 		{"the mirror is ill", func(b *bench) {
 			b.spoilt = at(kubelet, func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "no", http.StatusBadGateway) })
 		}, cli.Failed, "kubelet arm64: MIRROR" + kubelet + ": HTTP status 502 Bad Gateway"},
@@ -248,7 +248,7 @@ func TestLockFaults(t *testing.T) {
 		{"the mirror is gone", func(b *bench) { b.server.Close() }, cli.Failed, "kubelet arm64: Get \"MIRROR" + kubelet + ".sha256\": dial tcp "},
 		{"the agent is not the cluster file's", func(b *bench) {
 			b.write("cluster.yaml", strings.NewReplacer("@MIRROR@", b.server.URL, `ARCH"]}`+"\n  artifacts", `ARCH"], sha256: {amd64: `+kubeletSum+"}}\n  artifacts").Replace(lockedSpec))
-		}, cli.Data, ", the cluster file says " + kubeletSum + " (spec.agent.sha256.amd64)"},
+		}, cli.Data, ", but the cluster file specifies " + kubeletSum + " (spec.agent.sha256.amd64)"},
 		{"a release was replaced", func(b *bench) {
 			if code, _, stderr := b.userdata("lock"); code != 0 {
 				b.t.Fatal(stderr)
@@ -287,7 +287,7 @@ func TestLockNextMirror(t *testing.T) {
 	defer empty.Close()
 	b.write("cluster.yaml", strings.NewReplacer(`mirrors: ["@MIRROR@"]`, `mirrors: ["`+empty.URL+`", "`+b.server.URL+`"]`, "@MIRROR@", b.server.URL).Replace(lockedSpec))
 	code, _, stderr := b.userdata("lock")
-	note := "kubelet arm64: its checksum: " + empty.URL + "/dl.k8s.io/release/v1.36.3/bin/linux/arm64/kubelet.sha256: HTTP status 404 Not Found\n"
+	note := "kubelet arm64: fetching the checksum: " + empty.URL + "/dl.k8s.io/release/v1.36.3/bin/linux/arm64/kubelet.sha256: HTTP status 404 Not Found\n"
 	if code != 0 || !strings.Contains(stderr, note) {
 		t.Errorf("exit %d, expected the note %q:\n%s", code, note, stderr)
 	}
@@ -342,9 +342,9 @@ func TestFindSum(t *testing.T) {
 		{"bare", hexSum("x"), "kubelet", hexSum("x"), ""},
 		{"bare with a newline, upper case", strings.ToUpper(hexSum("x")) + "\r\n", "kubelet", hexSum("x"), ""},
 		{"with a path", hexSum("x") + "  ./out/a.tgz\n", "a.tgz", hexSum("x"), ""},
-		{"no line may be taken for another", hexSum("x") + "  xa.tgz\n", "a.tgz", "", "checksums of 1 other"},
-		{"empty", "", "a.tgz", "", "has no sha256"},
-		{"sha512", strings.Repeat("ab", 64), "a.tgz", "", "has no sha256"},
+		{"no line may be taken for another", hexSum("x") + "  xa.tgz\n", "a.tgz", "", "checksums for 1 other"},
+		{"empty", "", "a.tgz", "", "no sha256 found"},
+		{"sha512", strings.Repeat("ab", 64), "a.tgz", "", "no sha256 found"},
 	} {
 		got, err := findSum([]byte(row.data), row.file)
 		if got != row.want || (err == nil) != (row.err == "") || err != nil && !strings.Contains(err.Error(), row.err) {

@@ -29,20 +29,20 @@ func program() cli.Program {
 			initCommand, lockCommand, checkCommand, renderCommand, planCommand, diffCommand, showCommand, rotateCommand, inviterCommand, schemaCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand(),
 		},
-		Intro: `userdata makes the user-data that turns servers into a Kubernetes cluster.
+		Intro: `userdata generates the user-data that turns servers into a Kubernetes cluster.
 
 Usage: userdata COMMAND [flags]
 
 `,
 		End: `
 Example:
-  userdata init k8s-bgp              # cluster.yaml and k8s-bgp.secret
-  userdata lock                      # cluster.lock.yaml: what servers install, by sha256
-  userdata check                     # what is wrong with cluster.yaml, and where
-  userdata render > user-data        # the same user-data for every server
+  userdata init k8s-bgp              # create cluster.yaml and k8s-bgp.secret
+  userdata lock                      # pin artifacts by sha256 in cluster.lock.yaml
+  userdata check                     # validate cluster.yaml
+  userdata render > user-data        # generate one user-data file for all servers
 
-Exit status: 0 done, 1 failed, 64 wrong command line, 65 wrong or missing cluster file.
-userdata COMMAND --help says more.
+Exit status: 0 success, 1 failure, 64 usage error, 65 invalid or missing cluster file.
+Run userdata COMMAND --help for more information about a command.
 `,
 	}
 }
@@ -51,14 +51,14 @@ func main() { os.Exit(program().Main(context.Background(), os.Interrupt)) }
 
 var versionCommand = cli.Command{
 	Name: "version", Args: "[-o text|json]",
-	Summary: "print this build's version, and what it supports",
-	Help: `Prints the version and commit of this program, the version of cluster files that it
-reads, and the versions of Kubernetes that it supports. userdata --version does the same.
+	Summary: "print version information",
+	Help: `Prints the version and commit of this program, and the cluster file and Kubernetes
+versions that it supports. Same as userdata --version.
 
 Example:
   userdata version -o json | jq -r .commit
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		set.String("o", "text", "the output `format`: text or json")
@@ -72,14 +72,14 @@ var schemaCommand = cli.Command{
 	Name: "schema", Args: "> cluster.schema.json",
 	Summary: "print the JSON Schema of the cluster file, for editors",
 	Help: `Prints the JSON Schema (draft 2020-12) of the cluster file, with a description,
-a default and an example for each key. Editors use it to complete and check while you
-write. userdata check finds more, because it also compares fields with each other.
+a default and an example for each key. Editors use it for completion and validation.
+userdata check finds more problems, because it also validates fields against each other.
 
 Examples:
   userdata schema > cluster.schema.json
   sed -i '1i # yaml-language-server: $schema=cluster.schema.json' cluster.yaml
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `,
 	Flags: func(*flag.FlagSet) cli.Run {
 		return func(_ context.Context, s cli.Streams, _ []string) error {
@@ -97,7 +97,7 @@ Examples:
   userdata completion zsh > "${fpath[1]}/_userdata"
   userdata completion fish > ~/.config/fish/completions/userdata.fish
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `
 
 // flagValues are what flags may be.

@@ -17,12 +17,12 @@ func manCommand() cli.Command {
 	return cli.Command{
 		Name: "man", Args: "> userdata.1", Hidden: true,
 		Summary: "print the manual page userdata(1)",
-		Help: `Prints the manual page of all commands, in the language of man(7).
+		Help: `Prints the manual page for all commands, in man(7) format.
 
 Example:
   userdata man > /usr/local/share/man/man1/userdata.1
 
-Exit codes: 0 done, 64 wrong command line.
+Exit codes: 0 success, 64 usage error.
 `,
 		Flags: func(*flag.FlagSet) cli.Run {
 			return func(_ context.Context, s cli.Streams, _ []string) error {
@@ -36,16 +36,15 @@ Exit codes: 0 done, 64 wrong command line.
 func writeManual(w io.Writer) {
 	fmt.Fprint(w, `.TH USERDATA 1 2026-11-26 muster "muster manual"
 .SH NAME
-userdata \- make the user-data that turns servers into a Kubernetes cluster
+userdata \- generate the user-data that turns servers into a Kubernetes cluster
 .SH SYNOPSIS
 .B userdata
 .I COMMAND
 .RI [ flags ]
 .SH DESCRIPTION
-From one cluster file
 .B userdata
-makes the user-data that every server of a cluster boots with. Results
-go to standard output, messages to standard error.
+reads a cluster file and generates the user-data that every server in the cluster
+boots with. Results are written to standard output, and messages to standard error.
 .SH COMMANDS
 `)
 	for _, c := range program().Commands {
@@ -56,26 +55,26 @@ go to standard output, messages to standard error.
 	fmt.Fprint(w, `.SH FILES
 .TP
 .I cluster.yaml
-the cluster file; docs/cluster\-file.md has every key
+the cluster file; see docs/cluster\-file.md for all keys
 .TP
 .I cluster.lock.yaml
-what servers install, by sha256
+the artifacts that servers install, pinned by sha256
 .TP
 .I NAME.secret
 the secret that lets servers join; readable by its owner only
 .SH EXIT STATUS
 .TP
 .B 0
-done
+success
 .TP
 .B 1
-failed; a retry may help
+failure; retrying may help
 .TP
 .B 64
-the command line is wrong
+usage error
 .TP
 .B 65
-the cluster file, or another file, is wrong
+the cluster file or another input file is invalid
 .SH SEE ALSO
 docs/guide.md, docs/cluster\-file.md, docs/cookbook
 `)

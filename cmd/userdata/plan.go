@@ -17,18 +17,18 @@ import (
 
 var planCommand = cli.Command{
 	Name: "plan", Args: "[-f FILE] [--lock FILE] [-o text|json]", Words: cli.Any,
-	Summary: "show what the servers will become, and what happens if some never boot",
-	Help: `Predicts what a cluster file leads to: which server becomes what, how many must be
-there before anything is created, what happens if some never boot and what to do
-then, what will listen where, and which routes and BGP sessions there will be.
-What only the servers' metadata can tell is marked as such.
+	Summary: "preview server roles, and what happens if some servers never boot",
+	Help: `Previews the cluster that a cluster file describes: the role of each server, how many
+servers must be up before the cluster forms, what happens and what to do if some never
+boot, the listening ports, and the routes and BGP sessions.
+Values that depend on server metadata are marked as such.
 
 Examples:
   userdata plan
   userdata plan -o json | jq '.absent[] | select(.forms == "never")'
 
-Exit codes: 0 done, 1 a file cannot be read, 64 wrong command line, 65 the cluster file or the
-lock file is wrong or missing.
+Exit codes: 0 success, 1 a file cannot be read, 64 usage error, 65 the cluster file or
+lock file is invalid or missing.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		file, lock := fileFlag(set), lockFlag(set)
@@ -143,10 +143,10 @@ func foretell(c cluster.Cluster) (forecast, error) {
 		Voters: e.N, Quorum: e.Q, Majority: election.Majority(e.N), MayBeFaulty: election.Tolerated(e.N, e.Q),
 		Endpoint: c.Spec.Kubernetes.Endpoint.Address, Join: c.Spec.Join.CA,
 		Members: []memberPlan{}, Absent: []absentPlan{}, ElasticIPs: []elasticIPPlan{}, Pools: []poolPlan{}, Eligible: strings.TrimPrefix(plan.WhoIsEligible(c.Spec.Servers.Eligible), "spec.servers.eligible selects "),
-		Routes: "to each router of the metadata (peer_ips), via the private gateway, from the private address",
+		Routes: "to each router in the metadata (peer_ips), via the private gateway, from the private address",
 	}
 	if c.Spec.Platform == cluster.PlatformStatic {
-		f.Routes = "to each router of bgpNeighbors that is not on the link, via the private gateway, from the private address"
+		f.Routes = "to each router in bgpNeighbors that is not on-link, via the private gateway, from the private address"
 		if err := f.foretellMembers(c.Spec); err != nil {
 			return f, err
 		}
@@ -254,10 +254,10 @@ func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
 		p := absentPlan{Absent: a.Absent, Forms: a.Forms, ByMajority: a.ByMajority}
 		p.Comes, p.Do = f.comesTo(a)
 		if a.Forms != election.Never && found > 0 && a.Absent >= found {
-			p.Note = fmt.Sprintf("not if they include all %d servers of spec.discovery: the others could not find each other", found)
+			p.Note = fmt.Sprintf("unless all %d servers in spec.discovery are absent: the others could not find each other", found)
 		}
 		if a.Forms == election.Depends && e.N < f.Servers {
-			p.Note = fmt.Sprintf("if %d of the %d electors are there", e.Q, e.N)
+			p.Note = fmt.Sprintf("if %d of the %d electors are up", e.Q, e.N)
 		}
 		f.Absent = append(f.Absent, p)
 	}
@@ -283,13 +283,13 @@ func (f *forecast) comesTo(a election.Absence) (comes, do string) {
 		low, high := max(a.ControlPlanes[0], 1), a.ControlPlanes[1]
 		comes = fmt.Sprintf("forms: %s, %s", count(high, "control plane"), count(here-high, "worker"))
 		if low < high {
-			comes = fmt.Sprintf("forms: %d to %d control planes, the rest of %d are workers", low, high, here)
+			comes = fmt.Sprintf("forms: %d to %d control planes among %d servers, the rest are workers", low, high, here)
 		}
 		if a.ControlPlanes[0] == 0 {
-			comes = "forms, if one of those present may become a control plane: up to " + count(high, "control plane")
+			comes = "forms if an eligible server is up: at most " + count(high, "control plane")
 		}
 		if high < f.ControlPlanes {
-			do = fmt.Sprintf("servers that come later become control planes until there are %d", f.ControlPlanes)
+			do = fmt.Sprintf("servers that join later become control planes until there are %d", f.ControlPlanes)
 		}
 		return comes, do
 	}
@@ -297,18 +297,18 @@ func (f *forecast) comesTo(a election.Absence) (comes, do string) {
 	if f.Voters < f.Servers {
 		worst = "at worst "
 	}
-	comes = fmt.Sprintf("waits: %s%d of %d votes", worst, max(0, f.Quorum-a.Missing), f.Quorum)
+	comes = fmt.Sprintf("waits for quorum: %s%d of %d votes", worst, max(0, f.Quorum-a.Missing), f.Quorum)
 	switch {
 	case here == 0:
-		return "nothing", ""
+		return "no cluster", ""
 	case a.ControlPlanes[1] == 0:
-		return "waits: no server present may become a control plane", "power on one of: " + f.Eligible
+		return "waits: no running server is eligible as a control plane", "power on one of: " + f.Eligible
 	case a.ByMajority != election.Never:
-		return comes, fmt.Sprintf("power on %d more; if they never come, `bootstrap quorum --majority` on a waiting server lets %d decide", a.Missing, f.Majority)
+		return comes, fmt.Sprintf("power on %d more; if you cannot, run `bootstrap quorum --majority` on a waiting server to lower the quorum to %d", a.Missing, f.Majority)
 	}
 	do = fmt.Sprintf("power on %d more", a.Missing)
 	if f.Majority < f.Quorum {
 		do += fmt.Sprintf(", or %d and let the majority decide", a.Missing-(f.Quorum-f.Majority))
 	}
-	return comes, do + "; if they never come, start over: userdata init, a smaller expect, reinstall"
+	return comes, do + "; if you cannot, start over: run userdata init, lower expect, and reinstall"
 }

@@ -17,7 +17,7 @@ func (f forecast) String() string {
 		size = fmt.Sprintf("%s, %s, %s", count(f.Servers, "server"), count(f.ControlPlanes, "control plane"), count(f.Servers-f.ControlPlanes, "worker"))
 	}
 	fmt.Fprintf(&b, "%s: %s\n", f.Name, size)
-	fmt.Fprintf(&b, "control planes may be: %s\n", cluster.Visible(f.Eligible))
+	fmt.Fprintf(&b, "eligible as control planes: %s\n", cluster.Visible(f.Eligible))
 	f.writeMembers(&b)
 	f.writeQuorum(&b)
 	f.writeListens(&b)
@@ -41,7 +41,7 @@ func (f forecast) writeMembers(b *strings.Builder) {
 	if len(f.Members) == 0 {
 		return
 	}
-	rows := [][]string{{"SERVER", "WILL BE", "ADDRESS"}}
+	rows := [][]string{{"SERVER", "ROLE", "ADDRESS"}}
 	for _, m := range f.Members {
 		rows = append(rows, []string{m.Hostname, m.Role, m.Private})
 	}
@@ -58,14 +58,14 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 	if f.Voters < f.Servers {
 		who = "electors"
 	}
-	fmt.Fprintf(b, "\n%d of %d %s must see each other and agree before anything is created.\n", f.Quorum, f.Voters, who)
+	fmt.Fprintf(b, "\n%d of %d %s must reach each other and agree before the cluster forms.\n", f.Quorum, f.Voters, who)
 	if f.MayBeFaulty > 0 {
-		fmt.Fprintf(b, "Up to %s among them cannot make it form twice.\n", count(f.MayBeFaulty, "wiped or surplus server"))
+		fmt.Fprintf(b, "The vote tolerates up to %s without a split brain.\n", count(f.MayBeFaulty, "wiped or surplus server"))
 	} else {
-		b.WriteString("One wiped or surplus server could make it form twice.\n")
+		b.WriteString("One wiped or surplus server could cause a split brain.\n")
 	}
 	b.WriteString("\n")
-	rows := [][]string{{"NEVER BOOT", "THE CLUSTER", "WHAT TO DO"}}
+	rows := [][]string{{"ABSENT", "OUTCOME", "WHAT TO DO"}}
 	for _, a := range f.Absent {
 		comes := a.Comes
 		if a.Note != "" {
@@ -76,7 +76,7 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 	rows, left := abridge(rows)
 	table(b, rows)
 	if left > 0 {
-		fmt.Fprintf(b, "(%d more rows like these: -o json has all)\n", left)
+		fmt.Fprintf(b, "(%d similar rows omitted; use -o json to see all)\n", left)
 	}
 	if k := f.ControlPlanes; k > 1 {
 		fmt.Fprintf(b, "Once it has formed, %s of %d may fail.\n", count((k-1)/2, "control plane"), k)
@@ -118,14 +118,14 @@ func (f forecast) writeListens(b *strings.Builder) {
 	}
 	b.WriteString("\n")
 	table(b, rows)
-	b.WriteString("* protected by the firewall where it is on\n")
+	b.WriteString("* protected by the firewall, if enabled\n")
 }
 
 func (f forecast) writeNetwork(b *strings.Builder) {
 	b.WriteString("\n")
 	switch {
 	case f.Endpoint == "":
-		b.WriteString("endpoint: the control plane's own private address\n")
+		b.WriteString("endpoint: the control plane's private address\n")
 	default:
 		fmt.Fprintf(b, "endpoint: %s\n", f.Endpoint)
 	}
@@ -138,12 +138,12 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 	for _, p := range f.Pools {
 		announces := "announced by muster-announce"
 		if p.Announces != cluster.ServicesBuiltin {
-			announces = "announced by the " + p.Announces + " that you install"
+			announces = "announced by " + p.Announces + ", which you install"
 		}
 		fmt.Fprintf(b, "%s: for Services, from pool %s, %s\n", strings.Join(p.Addresses, " "), p.Name, announces)
 	}
 	routes := [][]string{{"ROUTE TO", "VIA", "SRC", "ON"}}
-	sessions := [][]string{{"BGP SESSION TO", "AS", "FROM", "AS", "OF"}}
+	sessions := [][]string{{"BGP SESSION TO", "AS", "FROM", "AS", "SERVER"}}
 	for _, m := range f.Members {
 		for _, r := range m.Routes {
 			routes = append(routes, []string{r.To, r.Via, r.Src, m.Hostname})

@@ -29,7 +29,7 @@ func (r *resolution) image(ctx context.Context, url string) (cluster.Digest, err
 	}
 	index, err := v1.ParseIndexManifest(bytes.NewReader(list))
 	if err != nil || !index.MediaType.IsIndex() {
-		return cluster.Digest{}, cli.Exit(cli.Data, fmt.Errorf("%s is not the list of an image's architectures; `crane manifest %s` prints it", url, r.artifact.Image))
+		return cluster.Digest{}, cli.Exit(cli.Data, fmt.Errorf("%s is not a multi-architecture image index; generate it with `crane manifest %s`", url, r.artifact.Image))
 	}
 	found := false
 	for _, m := range index.Manifests {

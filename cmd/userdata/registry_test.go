@@ -134,7 +134,7 @@ func TestImageDigestFaults(t *testing.T) {
 		"another architecture": {resolution{source: from, artifact: a, arch: "arm64"}, "has no image for linux/arm64"},
 		"a changed release":    {resolution{source: from, artifact: a, arch: "amd64", pinned: cluster.Digest{SHA256: "0", Size: 1}}, "now has " + sum.Hex},
 		"no such tag":          {resolution{source: from, artifact: other, arch: "amd64"}, other.Image + ": "},
-		"an error page":        {resolution{source: newSource(""), artifact: mirror, arch: "amd64"}, "is not the list of an image's architectures"},
+		"an error page":        {resolution{source: newSource(""), artifact: mirror, arch: "amd64"}, "is not a multi-architecture image index"},
 	} {
 		if _, err := tt.resolve(t.Context()); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %v, expected %q", name, err, tt.want)
@@ -149,7 +149,7 @@ func TestListNamesImages(t *testing.T) {
 	b.write("cluster.yaml", strings.Replace(strings.ReplaceAll(lockedSpec, "@MIRROR@", b.server.URL), "  kubernetes:", "  network: {podNetwork: flannel}\n  kubernetes:", 1))
 	code, stdout, stderr := b.userdata("lock", "--list")
 	for _, i := range (cluster.Network{PodNetwork: cluster.PodNetworkFlannel}).Images() {
-		if code != 0 || !strings.Contains(stderr, "the container image "+i.String()+"\n") || strings.Contains(stdout, i.Repository) {
+		if code != 0 || !strings.Contains(stderr, "skipping container image "+i.String()+": only files are listed\n") || strings.Contains(stdout, i.Repository) {
 			t.Errorf("code %d, %s; listed:\n%s\nsaid:\n%s", code, i, stdout, stderr)
 		}
 	}

@@ -19,65 +19,65 @@ import (
 var renderCommand = cli.Command{
 	Name: "render", Args: "[-f FILE] [--lock FILE] [--secret FILE] [--api-token FILE] [--format FORMAT] [--join --ca HASH [--for TIME --servers N]] [...] > user-data", Words: cli.Any,
 	Summary: "print the user-data that servers boot with",
-	Help: `Prints user-data: the cluster file with the secret, the fetch script, and the units.
-Paste it into the provider's form or pass it to a command line. It is the same for
-every server and in every run. It contains the secret: keep it where only you can
-read it.
+	Help: `Prints user-data, which contains the cluster file with the secret, the fetch script
+and the systemd units. Paste it into your provider's web form or pass it to their CLI.
+The output is deterministic, and the same for every server. It contains the secret, so
+store it where only you can read it.
 
-Formats, all with the same result on the server:
+All formats produce the same result on the server:
   cloud-config  for cloud-init
-  script        POSIX sh, if cloud-init lacks modules or something else runs scripts
-  mime          the cloud-config compressed, for small limits; also cloud-init
+  script        POSIX sh, for cloud-init with missing modules or other script runners
+  mime          compressed cloud-config, for cloud-init on platforms with small size limits
   ignition      Ignition 3.4, for Flatcar, Fedora CoreOS and other systems without cloud-init
-  dir           the files themselves, for an image: bootstrap bake --user-data DIR
+  dir           a directory tree, for an image: bootstrap bake --user-data DIR
 
-Binaries are installed below a prefix: /usr/local or, with ignition, /opt, because
-Flatcar's /usr is read-only. Change it with --prefix. For an image made with bootstrap
-bake, use the prefix that bake used.
+Binaries are installed under /usr/local, or under /opt with ignition because Flatcar's
+/usr is read-only. Use --prefix to change this. For an image built with bootstrap bake,
+use the same prefix as for bake.
 
-User-data can also be made for one role (--role), for one server (--server), or for
-each server of a list (--per-server), written to files in --output-dir or, as one
-JSON object per line, to standard output. All these servers vote together. Their
-user-data differs only in who may become a control plane and, with platform static,
-in the server's own description.
+You can also render user-data for one role (--role), for one server (--server), or for
+each server in a list (--per-server). Per-server output is written to files in
+--output-dir, or to standard output as one JSON object per line. All these servers take
+part in the same vote. Their user-data differs only in control plane eligibility and,
+with platform static, in the server's own description.
 
-With discovery by packetAPI it also contains the API's token, from --api-token or
-NAME.api-token beside the cluster file. Make the token read-only.
+With packetAPI discovery, the user-data also contains the API token, read from
+--api-token or from NAME.api-token next to the cluster file. Use a read-only token.
 
-With --join it is for servers that join a formed cluster: they never vote, and accept
-only the cluster with that CA. Founding servers boot without it. Where the door is
-closed (spec.servers.enrol), --for and --servers add an invitation, signed with
-NAME.invite-key; each run makes a new one, which servers of --per-server share.
+Use --join for servers that join an existing cluster. They never vote, and only join the
+cluster with the given CA. Do not use it for founding servers. If the join policy is
+closed (spec.servers.enrol), --for and --servers add an invitation signed with
+NAME.invite-key. Each run creates a new invitation, shared by all servers in --per-server.
 
 Examples:
   userdata render > user-data
   userdata render --format ignition --limit nocloud > config.ign
-  userdata render --format ignition --prefix /usr/local > config.ign      # for Fedora CoreOS alone
+  userdata render --format ignition --prefix /usr/local > config.ign      # Fedora CoreOS only
   userdata render --per-server servers.txt --output-dir out
   userdata render --per-server servers.txt | jq -r 'select(.server == "cp1").userData'
   userdata render --join --ca sha256:HEX > join-user-data   # bootstrap status -o json shows caHash
   userdata render --join --ca sha256:HEX --role worker --for 48h --servers 5 > join-user-data
   userdata render -f - --secret /run/secrets/k8s-bgp < cluster.yaml > user-data
 
-Exit codes: 0 done, 1 a file cannot be read or written, or the secret store failed, 64 wrong
-command line, 65 the cluster file, the lock file or the secret is wrong or missing, or the
+Exit codes: 0 success, 1 a file cannot be read or written or the secret store failed,
+64 usage error, 65 the cluster file, lock file or secret is invalid or missing, or the
 user-data is too large.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var r renderFlags
 		file, lock := fileFlag(set), lockFlag(set)
-		set.StringVar(&r.secret, "secret", "", "the `file` with the secret (default: NAME.secret beside the cluster file)")
-		set.StringVar(&r.token, "api-token", "", "the `file` with the token of discovery by packetAPI (default: NAME.api-token beside the cluster file)")
-		set.StringVar(&r.identity, "identity", "", "the `file` with the age identity that decrypts a secret named *.age")
+		set.StringVar(&r.secret, "secret", "", "the secret `file` (default: NAME.secret next to the cluster file)")
+		set.StringVar(&r.token, "api-token", "", "the token `file` for packetAPI discovery (default: NAME.api-token next to the cluster file)")
+		set.StringVar(&r.identity, "identity", "", "the age identity `file` used to decrypt a secret named *.age")
 		set.StringVar(&r.format, "format", string(userdata.CloudConfig), "the `format`: cloud-config, script, mime, ignition or dir")
-		set.StringVar(&r.prefix, "prefix", "", "the `directory` to install binaries below: /usr/local or /opt (default: /opt with ignition, else /usr/local)")
+		set.StringVar(&r.prefix, "prefix", "", "the `directory` to install binaries under: /usr/local or /opt (default: /opt with ignition, otherwise /usr/local)")
 		limit := limitFlag(set)
-		set.BoolVar(&r.join, "join", false, "for servers that join a formed cluster; needs --ca")
-		set.StringVar(&r.ca, "ca", "", "the `hash` of the cluster's CA, sha256: and 64 hex digits; with --join")
+		set.BoolVar(&r.join, "join", false, "render for servers that join an existing cluster; requires --ca")
+		set.StringVar(&r.ca, "ca", "", "the cluster CA `hash`: sha256: followed by 64 hex digits; requires --join")
 		r.invite.flags(set)
-		set.StringVar(&r.role, "role", "", "for servers of one role: `ROLE` control-plane or worker")
-		set.StringVar(&r.server, "server", "", "for the server with this `hostname` only")
-		set.StringVar(&r.list, "per-server", "", "for each server in a `file` with lines HOSTNAME [ROLE], or in spec.static: spec")
+		set.StringVar(&r.role, "role", "", "render for servers with this `ROLE`: control-plane or worker")
+		set.StringVar(&r.server, "server", "", "render only for the server with this `hostname`")
+		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line); the value spec uses spec.static")
 		set.StringVar(&r.dir, "output-dir", "", "the `directory` to write to, one file per server")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -120,17 +120,17 @@ func (r *renderFlags) check() error {
 	case !slices.Contains(layout.Prefixes, r.options.Prefix):
 		return wrong("--prefix %q: expected one of %v", r.prefix, layout.Prefixes)
 	case tree && r.dir == "":
-		return wrong("--format dir needs --output-dir, the directory to create the tree in")
+		return wrong("--format dir requires --output-dir, the directory to create the tree in")
 	case tree && r.list != "":
-		return wrong("--format dir makes one tree; select the server with --server, or remove --per-server")
+		return wrong("--format dir creates a single tree; select a server with --server, or remove --per-server")
 	case !tree && r.dir != "" && r.list == "":
-		return wrong("--output-dir needs --per-server or --format dir; a single user-data goes to standard output")
+		return wrong("--output-dir requires --per-server or --format dir; otherwise user-data is written to standard output")
 	case r.list != "" && (r.server != "" || r.role != ""):
-		return wrong("--per-server lists the servers and their roles; remove --server and --role")
+		return wrong("--per-server already lists the servers and their roles; remove --server and --role")
 	case r.role != "" && !isRole(member.Role(r.role)):
 		return wrong("--role %q: expected control-plane or worker", r.role)
 	case r.server != "" && !hostname.MatchString(r.server):
-		return wrong("--server %q is not a hostname: use letters, digits, hyphens and dots", r.server)
+		return wrong("--server %q is not a valid hostname: use letters, digits, hyphens and dots", r.server)
 	}
 	var err error
 	r.options.Platform, err = limited(r.limit)
@@ -155,12 +155,12 @@ func limited(limit string) (userdata.Platform, error) {
 
 // checkJoin refuses a command line that asks for joining user-data by half.
 func checkJoin(join bool, ca string) error {
-	const where = "bootstrap status -o json on a server of the cluster shows it as caHash"
+	const where = "see caHash in the output of bootstrap status -o json on any server in the cluster"
 	switch {
 	case !join && ca != "":
-		return cli.Exit(cli.Usage, errors.New("--ca identifies the cluster that servers join: add --join, or remove --ca for founding servers"))
+		return cli.Exit(cli.Usage, errors.New("--ca requires --join: add --join, or remove --ca for founding servers"))
 	case join && ca == "":
-		return cli.Exit(cli.Usage, errors.New("--join needs --ca, the hash of the cluster's CA; "+where))
+		return cli.Exit(cli.Usage, errors.New("--join requires --ca, the cluster CA hash; "+where))
 	case join && !cluster.IsCAHash(ca):
 		return cli.Exit(cli.Usage, fmt.Errorf("--ca %q: expected sha256: and 64 lower-case hex digits; %s", ca, where))
 	}
@@ -171,9 +171,9 @@ func checkJoin(join bool, ca string) error {
 func joining(c *cluster.Cluster, file, ca string) error {
 	switch was := c.Spec.Join.CA; {
 	case was != "" && was != ca:
-		return cli.Exit(cli.Data, fmt.Errorf("%s joins the cluster with CA %s (spec.join.ca), but --ca is %s, another cluster: correct one of them", file, was, ca))
+		return cli.Exit(cli.Data, fmt.Errorf("%s specifies the cluster with CA %s (spec.join.ca), but --ca is %s: correct one of them", file, was, ca))
 	case len(c.Spec.Discovery) == 0:
-		return cli.Exit(cli.Data, fmt.Errorf("%s has no spec.discovery, and a server that joins must find the cluster: list private addresses of its servers there", file))
+		return cli.Exit(cli.Data, fmt.Errorf("%s has no spec.discovery, which joining servers need to find the cluster: add the private addresses of existing servers", file))
 	}
 	c.Spec.Join.CA = ca
 	return nil
@@ -190,13 +190,13 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 	}
 	for _, a := range c.Spec.Addons {
 		if cluster.IsHidden(a.Inline) {
-			return cli.Exit(cli.Data, fmt.Errorf("add-on %s of %s is %s, a placeholder for manifests that were hidden when the cluster file was printed: put the manifests back", a.Name, r.file, cluster.Hidden))
+			return cli.Exit(cli.Data, fmt.Errorf("add-on %s in %s is %s, a placeholder for redacted manifests: restore the original manifests", a.Name, r.file, cluster.Hidden))
 		}
 	}
 	if key := c.Spec.Upkeep.Snapshots.S3.SecretAccessKey; key == cluster.Hidden {
-		return cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder from when the cluster file was printed: put the key back", r.file, cluster.Hidden))
+		return cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder for a redacted value: restore the original key", r.file, cluster.Hidden))
 	} else if key != "" {
-		fmt.Fprintln(s.Err, "warning: the key for S3 is in this user-data, which the provider and every server can read: let it do nothing but put objects, or use secretName")
+		fmt.Fprintln(s.Err, "warning: this user-data contains the S3 key, which the provider and every server can read: restrict the key to putting objects, or use secretName")
 	}
 	if r.ca != "" {
 		if err := joining(&c, r.file, r.ca); err != nil {

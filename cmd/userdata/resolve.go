@@ -69,7 +69,7 @@ func (r *resolution) ask(ctx context.Context, url string) (cluster.Digest, error
 
 // changed refuses a release that is not what was pinned.
 func (r *resolution) changed(at, sum string) error {
-	return cli.Exit(cli.Data, fmt.Errorf("the lock file pins sha256 %s, but %s now has %s; a release should not change: find out why, then remove its block from the lock file to accept the new one", r.pinned.SHA256, at, sum))
+	return cli.Exit(cli.Data, fmt.Errorf("the lock file pins sha256 %s, but %s now has %s; released files should not change: investigate, then remove the entry from the lock file to accept the new checksum", r.pinned.SHA256, at, sum))
 }
 
 // download reads the file once and compares it with its published checksum.
@@ -86,7 +86,7 @@ func (r *resolution) download(ctx context.Context, url, sum, at string) (cluster
 	}
 	have := hex.EncodeToString(hash.Sum(nil))
 	if sum == "" {
-		r.notes = append(r.notes, fmt.Sprintf("there is no checksum beside %s, so the file was not verified", url))
+		r.notes = append(r.notes, fmt.Sprintf("no checksum found next to %s, so the file was not verified", url))
 	} else if have != sum {
 		return cluster.Digest{}, cli.Exit(cli.Data, fmt.Errorf("%s has sha256 %s (%d bytes), expected %s according to %s", url, have, size, sum, at))
 	}
@@ -126,7 +126,7 @@ func (r *resolution) publishedSum(ctx context.Context, url string) (sum, at stri
 	if r.artifact.Unpublished {
 		return "", "", nil
 	}
-	return "", "", fmt.Errorf("its checksum: %s", strings.Join(failures, "; "))
+	return "", "", fmt.Errorf("fetching the checksum: %s", strings.Join(failures, "; "))
 }
 
 // sumURL is the URL of a checksum file beside a file.
@@ -159,7 +159,7 @@ func findSum(data []byte, file string) (string, error) {
 		}
 	}
 	if others > 0 {
-		return "", fmt.Errorf("has the checksums of %d other files, expected a line for %s", others, file)
+		return "", fmt.Errorf("contains checksums for %d other files, but none for %s", others, file)
 	}
-	return "", errors.New("has no sha256; expected 64 hex digits, or lines as sha256sum prints them")
+	return "", errors.New("no sha256 found; expected 64 hex digits or sha256sum output")
 }

@@ -37,7 +37,7 @@ func readServers(s cli.Streams, list string, c cluster.Cluster) ([]userdata.Serv
 			}
 		}
 		if len(out) == 0 {
-			return nil, cli.Exit(cli.Data, errors.New("--per-server spec uses the servers in spec.static, and this cluster file has none; give a file with one hostname per line"))
+			return nil, cli.Exit(cli.Data, errors.New("--per-server spec requires servers in spec.static, but the cluster file has none; specify a file with one hostname per line"))
 		}
 		return out, nil
 	case "-":
@@ -80,17 +80,17 @@ func parseServers(name string, r io.Reader) ([]userdata.Server, error) {
 		}
 		switch {
 		case len(words) > 2 || server.Role != member.NoRole && !isRole(server.Role):
-			return nil, wrong("%q: expected HOSTNAME, or HOSTNAME and control-plane or worker", strings.Join(words, " "))
+			return nil, wrong("%q: expected HOSTNAME, optionally followed by control-plane or worker", strings.Join(words, " "))
 		case !hostname.MatchString(words[0]):
-			return nil, wrong("%q is not a hostname: use letters, digits, hyphens and dots", words[0])
+			return nil, wrong("%q is not a valid hostname: use letters, digits, hyphens and dots", words[0])
 		case seen[key] > 0:
-			return nil, wrong("%s is already in line %d", words[0], seen[key])
+			return nil, wrong("%s is already listed on line %d", words[0], seen[key])
 		}
 		seen[key] = n
 		out = append(out, server)
 	}
 	if len(out) == 0 {
-		return nil, cli.Exit(cli.Data, fmt.Errorf("%s lists no server; write one hostname per line", name))
+		return nil, cli.Exit(cli.Data, fmt.Errorf("%s lists no servers; add one hostname per line", name))
 	}
 	return out, nil
 }
@@ -116,7 +116,7 @@ func noteServers(w io.Writer, servers []userdata.Server, spec cluster.Spec) {
 		}
 	}
 	if open == 0 && planes < spec.Servers.ControlPlanes {
-		fmt.Fprintf(w, "userdata render: warning: %s may become control planes, but the cluster needs %d (spec.servers.controlPlanes)\n", count(planes, "server"), spec.Servers.ControlPlanes)
+		fmt.Fprintf(w, "userdata render: warning: the list has %s eligible for the control plane role, but the cluster needs %d (spec.servers.controlPlanes)\n", count(planes, "server"), spec.Servers.ControlPlanes)
 	}
 }
 
@@ -169,7 +169,7 @@ func renderOne(c cluster.Cluster, server userdata.Server, o userdata.Options) ([
 
 // unread is what was rendered and servers would refuse: they would boot, and stop at it.
 func unread(err error) error {
-	return cli.Exit(cli.Data, fmt.Errorf("servers would reject this user-data, so it is not written: %w", err))
+	return cli.Exit(cli.Data, fmt.Errorf("the user-data was not written because servers would reject it: %w", err))
 }
 
 // writeLines prints one JSON object for each server.

@@ -22,12 +22,12 @@ import (
 
 var showCommand = cli.Command{
 	Name: "show", Args: "[FILE] [-o yaml|json]", Words: cli.Any,
-	Summary: "print the cluster file in user-data, without its secrets",
-	Help: `Reads user-data of any format (or a cluster file, /etc/muster/cluster.yaml of a
-server, or the directory that render --format dir made) and prints
-the cluster file in it, with defaults written out. The secret is left out. Passwords,
-and settings that may contain some (manifests, the webhook's path, containerd's), become
-` + cluster.Hidden + `. Without FILE, or with -, it reads standard input.
+	Summary: "print the cluster file contained in user-data, without secrets",
+	Help: `Prints the cluster file contained in user-data, with defaults filled in. The input can
+be user-data in any format, a cluster file, a server's /etc/muster/cluster.yaml, or a
+directory created by render --format dir. The secret is omitted. Passwords, and settings
+that may contain them (manifests, the webhook path, containerd settings), are replaced by
+` + cluster.Hidden + `. If FILE is omitted or is -, standard input is read.
 
 Examples:
   userdata show user-data
@@ -35,8 +35,8 @@ Examples:
   userdata show -o json user-data | jq -r .spec.id
   curl -s http://169.254.169.254/userdata | userdata show
 
-Exit codes: 0 done, 1 it cannot be read, 64 wrong command line, 65 it does not exist or
-is not user-data of muster, or the cluster file in it has errors.
+Exit codes: 0 success, 1 the input cannot be read, 64 usage error, 65 the input does not
+exist, is not muster user-data, or contains an invalid cluster file.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		set.String("o", "yaml", "the output `format`: yaml or json")
@@ -82,7 +82,7 @@ func readLimited(s cli.Streams, file string) (name string, data []byte, err erro
 	}
 	data, err = io.ReadAll(io.LimitReader(in, most+1))
 	if err == nil && len(data) > most {
-		err = cli.Exit(cli.Data, fmt.Errorf("%s has more than %d bytes, so it is not user-data", name, most))
+		err = cli.Exit(cli.Data, fmt.Errorf("%s is too large to be user-data (more than %d bytes)", name, most))
 	}
 	return name, data, err
 }
@@ -128,9 +128,9 @@ func reveal(s cli.Streams, c cluster.Cluster) error {
 		}
 		return s.WriteJSON(doc)
 	}
-	fmt.Fprintf(s.Out, "# The cluster file in this user-data, without its secret; passwords are %s.\n", cluster.Hidden)
+	fmt.Fprintf(s.Out, "# Cluster file from this user-data. The secret is omitted, and passwords are shown as %s.\n", cluster.Hidden)
 	if pins > 0 {
-		fmt.Fprintf(s.Out, "# It also pins %s, as the lock file does.\n", count(pins, "artifact"))
+		fmt.Fprintf(s.Out, "# The user-data also pins %s from the lock file.\n", count(pins, "artifact"))
 	}
 	_, err = s.Out.Write(data)
 	return err

@@ -54,7 +54,7 @@ func (c lively) Read(b []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(b)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("no data for %s: %w", stall, err)
+		err = fmt.Errorf("no data received for %s: %w", stall, err)
 	}
 	return n, err
 }

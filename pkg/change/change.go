@@ -71,9 +71,9 @@ var titles = []struct {
 	effect Effect
 	title  string
 }{
-	{NewCluster, "Needs a new cluster (userdata init: a new spec.id), or cannot be changed by the file:"},
+	{NewCluster, "Requires a new cluster (userdata init, for a new spec.id), or cannot be changed through the cluster file:"},
 	{NewServers, "Applies only to servers that boot with new user-data:"},
-	{Apply, "A running cluster adopts it with `bootstrap apply`, which restarts the agents:"},
+	{Apply, "Can be applied to a running cluster with `bootstrap apply`, which restarts the agents:"},
 }
 
 // Text tells changes to a person.
@@ -91,14 +91,14 @@ func Text(changes []Change) string {
 		}
 	}
 	if len(changes) == 0 {
-		b.WriteString("nothing differs\n")
+		b.WriteString("no differences\n")
 	}
 	return b.String()
 }
 
 func orNothing(value string) string {
 	if value == "" {
-		return "(nothing)"
+		return "(unset)"
 	}
 	return value
 }
@@ -169,7 +169,7 @@ func (d *differ) list(path, field string, was, is side) {
 func (d *differ) add(path, field string, was, is side) {
 	r, known := ruleOf(field)
 	if !known { // the test of the table keeps this from happening
-		r = rule{NewCluster, "this release does not know the key"}
+		r = rule{NewCluster, "this key is unknown to this release"}
 	}
 	if field == "spec.servers.controlPlanes" && is.v.Int() < was.v.Int() {
 		r.why = fmt.Sprintf(fewer, is.v.Int())

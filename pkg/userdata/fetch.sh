@@ -26,7 +26,7 @@ flush() { sync "$@" 2>/dev/null || sync; }
 
 MUSTER_URLS='' MUSTER_SHA256_amd64='' MUSTER_SHA256_arm64=''
 if ! [ -r "$env" ]; then
-	say "$env is missing; user-data or the image must bring it"
+	say "$env is missing; user-data or the image must provide it"
 	exit 78
 fi
 . "$env"
@@ -35,7 +35,7 @@ case $(uname -m) in
 x86_64) arch=amd64 want=$MUSTER_SHA256_amd64 ;;
 aarch64) arch=arm64 want=$MUSTER_SHA256_arm64 ;;
 *)
-	say "this machine is $(uname -m); the agent exists for x86_64 and aarch64"
+	say "unsupported architecture $(uname -m); expected x86_64 or aarch64"
 	exit 78
 	;;
 esac
@@ -45,19 +45,19 @@ pkg=/usr/lib/muster/bootstrap
 [ -x "$dst" ] || ! [ -x $pkg ] || { cp -p $pkg "$part" && flush "$part" && mv -f "$part" "$dst"; }
 if [ -x "$dst" ]; then
 	if [ -z "$want" ]; then
-		say "accepting the agent of the image, $dst; the cluster file has no agent.sha256.$arch"
+		say "using $dst from the image; the cluster file has no agent.sha256.$arch"
 		exit 0
 	fi
 	have=$(sum "$dst")
 	[ "$have" = "$want" ] && exit 0
-	say "$dst has sha256 $have, agent.sha256.$arch is $want"
+	say "$dst has sha256 $have, but agent.sha256.$arch is $want"
 fi
 if [ -z "$want" ]; then
-	say "no agent in the image at $dst, and no agent.sha256.$arch in the cluster file; bake it there or add agent.urls and agent.sha256"
+	say "no agent in the image at $dst, and no agent.sha256.$arch in the cluster file; bake it in or add agent.urls and agent.sha256"
 	exit 78
 fi
 if [ -z "$MUSTER_URLS" ]; then
-	say "no agent with that sha256 in the image, and no agent.urls in the cluster file; bake it or add agent.urls"
+	say "no agent with that sha256 in the image, and no agent.urls in the cluster file; bake it in or add agent.urls"
 	exit 78
 fi
 
@@ -111,5 +111,5 @@ for url in $MUSTER_URLS; do
 	fi
 	say "$url: $said"
 done
-say "no mirror had the agent with sha256 $want; trying again"
+say "no mirror has the agent with sha256 $want; retrying"
 exit 1

@@ -160,11 +160,11 @@ func TestFetch(t *testing.T) {
 				{name: "redirect", urls: "M/redirect/ARCH", says: []string{"installed "}},
 				{name: "existing match", urls: "DEAD/ARCH", before: string(content)},
 				{name: "another binary there", urls: "M/good/ARCH", before: "old", says: []string{"has sha256 ", "installed "}},
-				{name: "404", urls: "M/nothing/ARCH", exit: 1, says: []string{"/nothing/amd64: ", "404", "no mirror had the agent"}},
+				{name: "404", urls: "M/nothing/ARCH", exit: 1, says: []string{"/nothing/amd64: ", "404", "no mirror has the agent"}},
 				{name: "dead", urls: "DEAD/ARCH", exit: 1, says: []string{"/amd64: ", "onnect"}},
 				{name: "wrong", urls: "M/wrong/ARCH", exit: 1, says: []string{"35 bytes with sha256 " + sum([]byte("<html>Log in to this hotspot</html>"))}},
 				{name: "endless, then another mirror", urls: "M/endless/ARCH M/good/ARCH", says: []string{"/endless/amd64: ", "cannot resume at 1048576 bytes", "installed "}},
-				{name: "endless", urls: "M/endless/ARCH", runs: 2, exit: 1, says: []string{"/endless/amd64: ", "no mirror had the agent"}},
+				{name: "endless", urls: "M/endless/ARCH", runs: 2, exit: 1, says: []string{"/endless/amd64: ", "no mirror has the agent"}},
 				{name: "first mirror dead, second wrong", urls: "DEAD/ARCH M/wrong/ARCH M/good/ARCH", says: []string{"onnect", "35 bytes with", "installed "}},
 				{name: "cut, then another mirror goes on", urls: "M/cut/ARCH M/good/ARCH", cut: 100_000, says: []string{"/cut/amd64: ", "installed ", "/good/amd64\n"}, bytes: 200_000},
 				{name: "cut, then the next run goes on", urls: "M/cut/ARCH", cut: 100_000, runs: 2, says: []string{"installed "}, bytes: 200_000},
@@ -172,7 +172,7 @@ func TestFetch(t *testing.T) {
 				{name: "part of another agent", urls: "M/good/ARCH", part: bytes.Repeat([]byte("x"), 1000), says: []string{"cannot resume at 1000 bytes", "installed "}},
 				{name: "part longer than the agent", urls: "M/good/ARCH", part: bytes.Repeat([]byte("x"), 400_000), says: []string{"cannot resume", "installed "}},
 				{name: "mirror without ranges", urls: "M/norange/ARCH", part: content[:1000], says: []string{"installed "}},
-				{name: "no sha256, baked", before: "baked", sums: map[string]string{}, says: []string{"accepting the agent of the image"}},
+				{name: "no sha256, baked", before: "baked", sums: map[string]string{}, says: []string{"from the image; the cluster file has no"}},
 				{name: "no sha256, nothing baked", sums: map[string]string{}, exit: 78, says: []string{"no agent in the image", "agent.sha256.amd64"}},
 				{name: "wrong one baked", before: "baked", exit: 78, says: []string{"no agent.urls"}},
 				{name: "sha256 of the other architecture only", urls: "M/good/ARCH", sums: map[string]string{"arm64": sum(content)}, exit: 78, says: []string{"agent.sha256.amd64"}},
@@ -256,7 +256,7 @@ func TestFetchCannot(t *testing.T) {
 	}
 	s = newServer(t, "", "riscv64")
 	s.write(t, s.env(), cluster.AgentSource{}.FetchEnv(), 0o644)
-	if code, said := s.run(t); code != 78 || !strings.Contains(said, "this machine is riscv64") {
+	if code, said := s.run(t); code != 78 || !strings.Contains(said, "unsupported architecture riscv64") {
 		t.Errorf("riscv64: exit %d, %s", code, said)
 	}
 	// curl reads files too: any scheme will do, the sha256 decides.

@@ -88,7 +88,7 @@ func readIgnition(text, path string) (string, bool, error) {
 		}
 		encoded, is := strings.CutPrefix(f.Contents.Source, dataURL)
 		if !is || f.Contents.Compression != "gzip" {
-			return "", false, fmt.Errorf("%s comes from %.40q with compression %q, expected %s with gzip", path, f.Contents.Source, f.Contents.Compression, dataURL)
+			return "", false, fmt.Errorf("%s has source %.40q with compression %q, expected %s with gzip", path, f.Contents.Source, f.Contents.Compression, dataURL)
 		}
 		data, err := base64.StdEncoding.DecodeString(encoded)
 		if err != nil {

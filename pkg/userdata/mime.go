@@ -72,7 +72,7 @@ func decompress(data []byte) (string, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(r, largest+1))
 	if err == nil && len(text) > largest {
-		err = fmt.Errorf("it is larger than %d bytes uncompressed", largest)
+		err = fmt.Errorf("uncompressed size exceeds %d bytes", largest)
 	}
 	return string(text), err
 }
@@ -89,15 +89,15 @@ func unpackMIME(text string) (string, error) {
 	header := m.Header.Get("Content-Type")
 	kind, params, err := mime.ParseMediaType(header)
 	if err != nil {
-		return "", fmt.Errorf("it has Content-Type %q, expected multipart/mixed: %w", header, err)
+		return "", fmt.Errorf("invalid Content-Type %q, expected multipart/mixed: %w", header, err)
 	}
 	if !strings.HasPrefix(kind, "multipart/") {
-		return "", fmt.Errorf("it has Content-Type %q, expected multipart/mixed", kind)
+		return "", fmt.Errorf("invalid Content-Type %q, expected multipart/mixed", kind)
 	}
 	for r := multipart.NewReader(m.Body, params["boundary"]); ; {
 		part, err := r.NextRawPart()
 		if err != nil {
-			return "", fmt.Errorf("no part of it is a cloud-config or script of muster: %w", err)
+			return "", fmt.Errorf("no part contains a muster cloud-config or script: %w", err)
 		}
 		var body io.Reader = part
 		if strings.EqualFold(part.Header.Get("Content-Transfer-Encoding"), "base64") {

@@ -22,7 +22,7 @@ func Parse(data []byte) (cluster.Cluster, error) {
 	var read func(text, path string) (string, bool, error)
 	switch {
 	case text == "":
-		return cluster.Cluster{}, errors.New("this is empty; `userdata render` writes user-data")
+		return cluster.Cluster{}, errors.New("the input is empty; generate user-data with `userdata render`")
 	case begins(text, cloudConfigHeader):
 		read = readCloudConfig
 	case begins(text, scriptHeader):
@@ -30,14 +30,14 @@ func Parse(data []byte) (cluster.Cluster, error) {
 	case strings.HasPrefix(text, "{"):
 		read = readIgnition
 	default:
-		return cluster.Cluster{}, errors.New("this is not user-data of muster: it does not begin with #cloud-config, #!/bin/sh, MIME-Version: or {; `userdata render` writes it")
+		return cluster.Cluster{}, errors.New("not muster user-data: the input does not begin with #cloud-config, #!/bin/sh, MIME-Version: or {; generate it with `userdata render`")
 	}
 	content, found, err := read(text, layout.ClusterFile)
 	if err != nil {
 		return cluster.Cluster{}, fmt.Errorf("reading user-data: %w", err)
 	}
 	if !found {
-		return cluster.Cluster{}, fmt.Errorf("this user-data does not contain %s, so it is not muster's; `userdata render` writes it", layout.ClusterFile)
+		return cluster.Cluster{}, fmt.Errorf("not muster user-data: the input does not contain %s; generate it with `userdata render`", layout.ClusterFile)
 	}
 	c, problems := cluster.ParseServer("user-data:"+layout.ClusterFile, []byte(content))
 	return c, cluster.Err(problems)

@@ -25,26 +25,26 @@ const Limit = 16_384
 const Unlimited = math.MaxInt
 
 // Any is the default: user-data that every platform takes.
-var Any = Platform{Name: "any", Title: "every platform", Limit: Limit, Source: "the smallest limit of those below, Amazon EC2's"}
+var Any = Platform{Name: "any", Title: "every platform", Limit: Limit, Source: "the smallest limit in this table (Amazon EC2)"}
 
 // Platforms lists them by name.
 var Platforms = []Platform{
 	Any,
 	{Name: "azure", Title: "Microsoft Azure, custom data", Limit: 65_535, Source: "Azure REST API, osProfile.customData: the maximum length of the binary array"},
-	{Name: "cloudstack", Title: "Apache CloudStack", Limit: 32_768, Base64: true, Source: "CloudStack, deployVirtualMachine by POST before vm.userdata.max.length; by GET about 3 KB"},
+	{Name: "cloudstack", Title: "Apache CloudStack", Limit: 32_768, Base64: true, Source: "CloudStack, deployVirtualMachine with POST, before vm.userdata.max.length; about 3 KB with GET"},
 	{Name: "digitalocean", Title: "DigitalOcean", Limit: 65_536, Source: "DigitalOcean API, user_data: plain text of at most 64 KiB"},
 	{Name: "ec2", Title: "Amazon EC2", Limit: Limit, Source: "EC2 RunInstances: limited to 16384 bytes before base64"},
 	{Name: "hetzner", Title: "Hetzner Cloud", Limit: 32_768, Source: "Hetzner Cloud API, user_data: limited to 32 KiB"},
 	{Name: "latitude", Title: "Latitude.sh", Source: "no limit in its API reference"},
 	{Name: "maas", Title: "MAAS", Source: "no limit in its documentation"},
-	{Name: "metal", Title: "Equinix Metal and services with its API", Source: "no limit in its API; its command line sends text only"},
+	{Name: "metal", Title: "Equinix Metal and services with its API", Source: "no limit in its API; its CLI sends text only"},
 	{Name: "nocloud", Title: "NoCloud: a disk labelled CIDATA, a directory, an HTTP server", Limit: Unlimited, Source: "files"},
 	{Name: "openstack", Title: "OpenStack Nova and Ironic", Limit: 65_535, Base64: true, Source: "Nova API, user_data: at most 65535 bytes in base64"},
-	{Name: "oracle", Title: "Oracle Cloud", Limit: 32_000, Base64: true, Source: "Oracle's answer to larger ones: metadata cannot be larger than 32000 bytes, all of it together"},
+	{Name: "oracle", Title: "Oracle Cloud", Limit: 32_000, Base64: true, Source: "Oracle API error message: metadata cannot be larger than 32000 bytes in total"},
 	{Name: "ovh", Title: "OVHcloud dedicated servers", Source: "no limit in its documentation"},
 	{Name: "phoenixnap", Title: "phoenixNAP Bare Metal Cloud", Source: "no limit in its API"},
 	{Name: "scaleway", Title: "Scaleway Elastic Metal", Source: "no limit in its API"},
-	{Name: "tinkerbell", Title: "Tinkerbell, Hardware.spec.userData", Limit: 1 << 20, Source: "an object of Kubernetes may have 1.5 MiB in etcd; a third is left to the rest of it"},
+	{Name: "tinkerbell", Title: "Tinkerbell, Hardware.spec.userData", Limit: 1 << 20, Source: "a Kubernetes object is limited to 1.5 MiB in etcd; a third is reserved for other fields"},
 	{Name: "vultr", Title: "Vultr", Source: "no limit in its API"},
 }
 
@@ -63,7 +63,7 @@ func PlatformNamed(name string) (Platform, error) {
 
 // AtMost is a platform with a limit of its own.
 func AtMost(bytes int) Platform {
-	return Platform{Name: "limit", Title: "the limit given", Limit: bytes}
+	return Platform{Name: "limit", Title: "the specified limit", Limit: bytes}
 }
 
 // Holds is the largest user-data in bytes before any encoding. Where nobody says
@@ -93,7 +93,7 @@ func (e *SizeError) Error() string {
 	for _, p := range paths[:min(3, len(paths))] {
 		biggest = append(biggest, fmt.Sprintf("%s %d", p, e.Parts[p]))
 	}
-	limit := fmt.Sprintf("the %d that %s accepts", e.Platform.Holds(), e.Platform.Title)
+	limit := fmt.Sprintf("the %d bytes allowed by %s", e.Platform.Holds(), e.Platform.Title)
 	if e.Platform.Base64 {
 		limit += fmt.Sprintf(" (%d in base64)", e.Platform.Limit)
 	}
@@ -101,6 +101,6 @@ func (e *SizeError) Error() string {
 	if e.Format != MIME {
 		help += ", or render with --format mime, which is compressed"
 	}
-	return fmt.Sprintf("the user-data has %d bytes, %d more than %s; its largest parts in bytes: %s. %s",
+	return fmt.Sprintf("the user-data is %d bytes, %d more than %s; largest parts in bytes: %s. %s",
 		e.Size, e.Size-e.Platform.Holds(), limit, strings.Join(biggest, ", "), help)
 }

@@ -20,7 +20,7 @@ func (c Contents) script() string {
 	var b strings.Builder
 	b.WriteString(scriptHeader + c.comment() + `set -eu
 umask 022
-put() { # MODE PATH COMMAND: what the command makes of the input, whole or not at all
+put() { # MODE PATH COMMAND: write the output of COMMAND to PATH atomically
 	mode=$1 path=$2 new=${2%/*}/.${2##*/}.new
 	shift 2
 	mkdir -p "${path%/*}"
@@ -78,11 +78,11 @@ func readScript(text, path string) (string, bool, error) {
 			raw, err := base64.StdEncoding.DecodeString(content.String())
 			return string(raw), true, err
 		default:
-			return "", false, fmt.Errorf("%s is made by %q, expected %s or %s", path, command, plainly, decoding)
+			return "", false, fmt.Errorf("%s is written by %q, expected %s or %s", path, command, plainly, decoding)
 		}
 	}
 	if command != "" {
-		return "", false, fmt.Errorf("%s has no end: the script is truncated", path)
+		return "", false, fmt.Errorf("%s has no end marker: the script is truncated", path)
 	}
 	return "", false, nil
 }

@@ -43,7 +43,7 @@ func (s Server) Of(c cluster.Cluster) (cluster.Cluster, error) {
 		}
 	}
 	if !found {
-		return c, fmt.Errorf("spec.static describes no server with hostname %q", s.Name)
+		return c, fmt.Errorf("spec.static has no server with hostname %q", s.Name)
 	}
 	if othersArePrivate(c.Spec.Static) {
 		c.Spec.Static = own

@@ -43,7 +43,7 @@ func (c Contents) Tree() []Node {
 func ParseTree(root fs.FS) (cluster.Cluster, error) {
 	data, err := fs.ReadFile(root, strings.TrimPrefix(layout.ClusterFile, "/"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return cluster.Cluster{}, fmt.Errorf("it does not contain %s; `userdata render --format dir` makes a tree that does", strings.TrimPrefix(layout.ClusterFile, "/"))
+		return cluster.Cluster{}, fmt.Errorf("the directory does not contain %s; create it with `userdata render --format dir`", strings.TrimPrefix(layout.ClusterFile, "/"))
 	} else if err != nil {
 		return cluster.Cluster{}, err
 	}

@@ -293,14 +293,14 @@ func TestParse(t *testing.T) {
 		"#!/bin/bash\n":       "does not begin with #cloud-config",
 		"#!/bin/sh\nreboot\n": "does not contain /etc/muster/cluster.yaml",
 		"#!/bin/sh\nput 0600 /etc/muster/cluster.yaml cat <<'END_OF_FILE'\nkind: Cluster\n":        "truncated",
-		"#!/bin/sh\nput 0600 /etc/muster/cluster.yaml tac <<'END_OF_FILE'\nEND_OF_FILE\n":          `made by "tac"`,
+		"#!/bin/sh\nput 0600 /etc/muster/cluster.yaml tac <<'END_OF_FILE'\nEND_OF_FILE\n":          `written by "tac"`,
 		"#!/bin/sh\nput 0600 /etc/muster/cluster.yaml base64 -d <<'END_OF_FILE'\n*\nEND_OF_FILE\n": "illegal base64",
 		"{":  "unexpected end of JSON",
 		"{}": "does not contain /etc/muster/cluster.yaml",
-		`{"storage": {"files": [{"path": "/etc/muster/cluster.yaml", "contents": {"source": "https://example.net/x"}}]}}`:                    "comes from",
+		`{"storage": {"files": [{"path": "/etc/muster/cluster.yaml", "contents": {"source": "https://example.net/x"}}]}}`:                    "has source",
 		`{"storage": {"files": [{"path": "/etc/muster/cluster.yaml", "contents": {"compression": "gzip", "source": "data:;base64,AAAA"}}]}}`: "reading user-data",
 		"MIME-Version: 1.0\nContent-Type: text/plain\n\n":                                                                                    "expected multipart/mixed",
-		"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\n\nhello\n--x--\n":                                              "no part of it is a cloud-config",
+		"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\n\nhello\n--x--\n":                                              "no part contains a muster cloud-config",
 		"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\n\n#cloud-config\n{}\n--x--\n":                                  "does not contain /etc/muster/cluster.yaml",
 		"MIME-Version: 1.0\nContent-Type: multipart/mixed; boundary=x\n\n--x\nContent-Type: application/gzip\n\nplain\n--x--\n":              "reading multi-part",
 		"#cloud-config\nruncmd: []\n": "does not contain /etc/muster/cluster.yaml",
@@ -321,7 +321,7 @@ func TestRenderRefuses(t *testing.T) {
 	if _, err := Render(c, Options{Platform: AtMost(4000)}); !errors.As(err, &size) {
 		t.Fatalf("no *SizeError: %v", err)
 	}
-	want := "more than the 4000 that the limit given accepts; its largest parts in bytes: "
+	want := "more than the 4000 bytes allowed by the specified limit; largest parts in bytes: "
 	if got := size.Error(); !strings.Contains(got, want) || size.Size <= 4000 || len(size.Parts) != 5 {
 		t.Errorf("%s; %+v", got, size.Parts)
 	}

@@ -39,10 +39,10 @@ build: go sysroot ## build bin/userdata and bin/bootstrap
 	# outside the runtime and cryptography costs 2 MB, and the agent mostly waits.
 	$(QUICK) go build -gcflags=all=-l -gcflags={runtime,internal/...,sync/...,math/...,crypto/internal/...,vendor/golang.org/x/crypto/...}= -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o bin/bootstrap ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
-install: ## install both programs, manual pages and completions that make build made: PREFIX=/usr/local DESTDIR=
+install: ## install the binaries from make build, with manual pages and completions: PREFIX=/usr/local DESTDIR=
 	DESTDIR="$(DESTDIR)" PREFIX="$(or $(PREFIX),/usr/local)" images/install.sh bin
 
-dist: go ## build a release into dist/, with packages and checksums (CHECK=1: twice, and compare)
+dist: go ## build a release into dist/, with packages and checksums (CHECK=1: build twice and compare)
 	test/need.sh dist
 	images/dist.sh $(if $(CHECK),--check) dist
 
@@ -53,7 +53,7 @@ RACE := $(addprefix ./pkg/,gossip discovery events rpc identity metadata network
 LARGE := ./pkg/election ./pkg/bootstrap
 TEST_RACE = env -u CGO_CFLAGS -u CGO_LDFLAGS -u CC GOFLAGS= CGO_ENABLED=1 $(QUICK) go test -race -timeout 20m
 
-test: build ## vet and test everything that needs no servers (ALL=1: with the long searches)
+test: build ## run go vet and all tests that need no servers (ALL=1: include the long searches)
 	test/need.sh test
 	[ $$(id -u) = 0 ] || echo "make test: not root: tests in network namespaces and with mounts are skipped" >&2
 	$(DQLITE)
@@ -66,7 +66,7 @@ test: build ## vet and test everything that needs no servers (ALL=1: with the lo
 	echo "make test: go test -race" >&2
 	$(TEST_RACE) $(if $(ALL),$(LARGE)) $(RACE)
 
-check-race: go ## run the agent's in-memory clusters with the race detector
+check-race: go ## run the agent's in-memory cluster tests with the race detector
 	test/need.sh test
 	$(TEST_RACE) ./pkg/bootstrap
 
@@ -77,14 +77,14 @@ check-released: build ## check this tree against the programs, files and Go API 
 	$(DQLITE)
 	go test -timeout 20m ./test/released 2>&1 | $(UNWARN)
 
-check-apiserver: image ## give a real API server the speakers' manifests, and kill Services' assigners in every round
+check-apiserver: image ## test the speaker manifests and crash-test Service address assignment against a real API server
 	MUSTER_COMPONENTS=$$(ls -dt $(MUSTER_CACHE)/components-*/bin | head -n 1) $(PURE) go test -count=1 ./pkg/speakers
 	$(PURE) go test -count=1 -timeout 1h ./pkg/loadbalancer -deep
 
-check-s3: go ## upload snapshots to a real MinIO, which checks signatures
+check-s3: go ## test snapshot uploads against a real MinIO server, which verifies signatures
 	test/check-s3.sh $(PURE) go test -count=1 -v -run TestMinIO ./pkg/snapshot
 
-check-packages: dist ## check the .deb files of make dist with lintian
+check-packages: dist ## check the .deb files from make dist with lintian
 	test/need.sh packages
 	images/check-packages.sh dist
 
@@ -92,7 +92,7 @@ check-packages: dist ## check the .deb files of make dist with lintian
 CHECKS := image lint 'test ALL=1' check-apiserver check-s3 fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
 	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' check-large crash-table image-test boot-arm64
 
-release-check: go ## run all long tests, for many hours, and print a table (CHECKS="fuzz 'test ALL=1'": only these)
+release-check: go ## run all long tests (many hours) and print a summary table (CHECKS="fuzz 'test ALL=1'": only these)
 	test/release-check.sh bin/release-check $(CHECKS)
 
 # Package, function and inputs of each fuzz test: some 70 s on two cores. A count,
@@ -100,7 +100,7 @@ release-check: go ## run all long tests, for many hours, and print a table (CHEC
 # input. Their seeds run with every go test.
 FUZZ := election/FuzzDecodeState/150000 election/FuzzDecodeMessage/150000 durable/FuzzJudge/40000 shape/FuzzShapes/80000 cluster/FuzzParse/150000 userdata/FuzzParse/60000 discovery/FuzzDevices/40000 discovery/FuzzAnswer/40000
 
-fuzz: go ## fuzz what comes from outside and from disk, side by side
+fuzz: go ## fuzz the parsers for external and on-disk input, in parallel
 	# Compiled before, so that what they share is not compiled by each of them.
 	for package in $(sort $(foreach f,$(FUZZ),$(firstword $(subst /, ,$f)))); do
 		$(PURE) go test -c -fuzz . -o /dev/null "./pkg/$$package"
@@ -115,10 +115,10 @@ fuzz: go ## fuzz what comes from outside and from disk, side by side
 	for p in "$${pids[@]}"; do wait "$$p" || failed=1; done
 	exit $$failed
 
-check-fence: go ## search every schedule of the fence, the large cases too
+check-fence: go ## model-check every schedule of the fence, including the large cases
 	$(PURE) go test -count=1 -v -timeout 4h -run 'TestFence|TestChecker|TestReductions|TestTally|TestSimulationRestore|TestLearned' ./pkg/election/ -deep | grep --line-buffered -v '^=== RUN'
 
-check-kubeadm: go ## show what is rendered for kubeadm to that of the next Kubernetes too (cold: it compiles it, 4 minutes)
+check-kubeadm: go ## validate the rendered kubeadm configuration with the next Kubernetes version (first run: 4 minutes to compile kubeadm)
 	version=$$($(PURE) go -C images/components/kubernetes-next list -m -f '{{.Version}}' k8s.io/kubernetes)
 	minor=$${version#v1.}
 	stamp=k8s.io/component-base/version
@@ -127,43 +127,43 @@ check-kubeadm: go ## show what is rendered for kubeadm to that of the next Kuber
 		-ldflags "-s -w -X $$stamp.gitVersion=$$version -X $$stamp.gitMajor=1 -X $$stamp.gitMinor=$${minor%%.*}" k8s.io/kubernetes/cmd/kubeadm
 	MUSTER_KUBEADM=$(CURDIR)/bin/kubeadm-next $(PURE) go test -count=1 -v -run 'TestRealKubeadmValidates|DryRun' ./pkg/kubeadm
 
-image: preflight build ## build the disk of the test servers
+image: preflight build ## build the test server image
 	test/need.sh e2e
 	$(GO_RUN) ./images/recipe --agent bin/bootstrap > bin/image.json
 
-e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1: also what takes long; RUN=TestYears: one test)
+e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1: include slow tests; RUN=TestYears: one test)
 	MUSTER_E2E=$(if $(ALL),all,1) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -p 1 -timeout $(if $(ALL),5h,60m) -run '$(value RUN)' ./test/rig/... ./test/e2e/...
 
-check-large: image ## maintain and restore a cluster with 2 GiB in etcd while a client writes (MIB=128: another size; RUN='snapshot|recover': these phases)
+check-large: image ## maintain and restore a cluster with 2 GiB in etcd while a client writes (MIB=128: another size; RUN='snapshot|recover': only these phases)
 	MUSTER_E2E=all MUSTER_LARGE_MIB=$(or $(MIB),2048) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 90m -run '^TestLargeDatabase$$/($(value RUN))' ./test/e2e
 
-check-pages: go ## look at the report in Chromium, keep the pictures in bin/pages, and check the metrics with promtool
+check-pages: go ## render the report in Chromium, save screenshots to bin/pages, and check the metrics with promtool
 	test/need.sh pages
 	MUSTER_PAGES=$(CURDIR)/bin/pages $(PURE) go test -count=1 ./pkg/report ./pkg/metrics
 
-check-arm64: go ## build the agent for arm64, and run some of its commands in emulation (cold: 3 minutes)
+check-arm64: go ## build the agent for arm64, and run some of its commands under emulation (first run: 3 minutes)
 	test/need.sh emulation
 	images/dist.sh --agent arm64 bin
 	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 $(PURE) go test -count=1 -v -run '^TestArm64$$' ./test
 
-image-test: image ## boot the disks of images/disk.sh in QEMU, with kernels of their own (about an hour; RUN=TestMachines/trixie, RUN=TestInstaller: a part)
+image-test: image ## boot the images from images/disk.sh in QEMU, with their own kernels (about an hour; RUN=TestMachines/trixie or RUN=TestInstaller: a subset)
 	test/need.sh machines
 	MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 3h -run '$(value RUN)' ./test/machines
 
-boot-arm64: build check-arm64 ## make a disk for arm64, and boot it in QEMU; needs binfmt_misc
+boot-arm64: build check-arm64 ## build an arm64 disk image and boot it in QEMU; requires binfmt_misc
 	test/need.sh arm64
 	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 1h -run TestBootArm64 ./test/machines
 
-fault-table: image ## break a cluster in thirty ways, and write into docs/faults.md what status says first (8 minutes)
+fault-table: image ## inject thirty faults into a cluster, and record the first status message for each in docs/faults.md (8 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestThirtyFaults$$' ./test/e2e
 
-crash-table: image ## take the power from a server at every point of its way into the cluster, and print the table (45 minutes; ROUND=05: one of 21 formations)
+crash-table: image ## power off a server at every step of joining the cluster, and print the results (45 minutes; ROUND=05: one of 21 formations)
 	rm -f bin/crash-table.md
 	MUSTER_E2E=crash MUSTER_CRASH_TABLE=$(CURDIR)/bin/crash-table.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 120m -run '^TestCrashTable$$$(if $(ROUND),/^round_$(ROUND)$$)' ./test/e2e
 	printf '| where the power went | on the disk then | on the disk at power-on | run again | ready after |\n|---|---|---|---|---|\n'
 	cat bin/crash-table.md
 
-faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agents under faults: make faults RUNS=200 SEED=1 AGENT=race SHORT=1 RUN=TestDoor
+faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agents with fault injection: make faults RUNS=200 SEED=1 AGENT=race SHORT=1 RUN=TestDoor
 	test/need.sh e2e
 	MUSTER_FAULTS=1 MUSTER_AGENT=$(CURDIR)/bin/bootstrap$(if $(filter race,$(AGENT)),-race) MUSTER_FAULTS_RUNS=$(or $(RUNS),5) MUSTER_FAULTS_SEED=$(SEED) \
 		$(PURE) go test -count=1 -v $(if $(SHORT),-short) -timeout 12h -run '$(value RUN)' ./test/faults
@@ -179,23 +179,23 @@ demo: preflight build ## form 3 control planes and 2 workers and leave them runn
 	test/need.sh e2e
 	$(GO_RUN) ./test/demo
 
-demo-down: root ## stop the demo and remove its traces
+demo-down: root ## stop the demo and clean up
 	$(GO_RUN) ./test/demo --down
 
-disaster: root ## power off two control planes of the demo, and say what to type; again: power them on
+disaster: root ## power off two demo control planes and print the recovery steps; run again to power them on
 	$(GO_RUN) ./test/demo --disaster
 
-shell: root ## open a shell on a control plane of the demo (NAME=node3: on that server)
+shell: root ## open a shell on a demo control plane (NAME=node3: on that server)
 	$(GO_RUN) ./test/demo --shell "$(or $(NAME),any)"
 
-lab: go ## tell the servers of a lab what they are: make lab INVENTORY=lab.yaml LISTEN=10.99.14.1:80
+lab: go ## serve metadata to lab servers: make lab INVENTORY=lab.yaml LISTEN=10.99.14.1:80
 	$(GO_RUN) ./test/labmetadata --inventory "$(or $(INVENTORY),lab.yaml)" --listen "$(or $(LISTEN),:80)" $(if $(FILES),--files "$(FILES)")
 
-bench: preflight build ## measure against the budgets
+bench: preflight build ## run the benchmarks and compare the results with the budgets
 	test/need.sh e2e
 	$(GO_RUN) ./test/bench
 
-bench-gossip: go ## measure the roll call of 1,000 servers in virtual time, of 100 processes in namespaces (root; 8 minutes)
+bench-gossip: go ## benchmark the roll call with 1,000 servers in virtual time and 100 processes in namespaces (requires root; 8 minutes)
 	test/need.sh test
 	[ $$(id -u) = 0 ] || echo "make bench-gossip: not root: the processes in namespaces are skipped" >&2
 	$(PURE) go test -count=1 -v -timeout 20m -run 'TestScale' ./pkg/gossip -servers 1000

@@ -20,7 +20,7 @@ const registry = "registry.k8s.io/"
 func (b *builder) archives(ctx context.Context, components, debian string) (string, error) {
 	k := key("4", filepath.Base(components), filepath.Base(debian), b.arch, fmt.Sprint(cluster.FlannelImages()))
 	return b.cache.product(ctx, "oci", k, func(ctx context.Context, dir string) error {
-		return step(ctx, b.cache.log, "write the container images", func(ctx context.Context) error {
+		return step(ctx, b.cache.log, "writing the container images", func(ctx context.Context) error {
 			bin, root := filepath.Join(components, "bin"), filepath.Join(debian, "root")
 			images, err := b.controlPlaneImages(bin, root)
 			if err != nil {
@@ -56,7 +56,7 @@ func writeArchive(dir string, image oci.Image) error {
 func (b *builder) controlPlaneImages(bin, root string) ([]oci.Image, error) {
 	proxy, err := proxyTools(root, b.arch)
 	if err != nil {
-		return nil, fmt.Errorf("collecting the tools of kube-proxy from Debian: %w", err)
+		return nil, fmt.Errorf("collecting kube-proxy's tools from Debian: %w", err)
 	}
 	return b.named(bin, proxy, root), nil
 }
@@ -127,7 +127,7 @@ func proxyTools(root, arch string, more ...string) ([]oci.File, error) {
 	// iptables loads its matches and targets by name.
 	extensions, err := filepath.Glob(filepath.Join(root, "usr/lib", triplets[arch], "xtables", "*.so"))
 	if err != nil || len(extensions) == 0 {
-		return nil, errors.Join(err, errors.New("the package iptables holds no extensions (xtables/*.so)"))
+		return nil, errors.Join(err, errors.New("the iptables package contains no extensions (xtables/*.so)"))
 	}
 	slices.Sort(extensions)
 	for _, extension := range extensions {

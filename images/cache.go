@@ -40,7 +40,7 @@ func (c cache) product(ctx context.Context, name, key string, build func(ctx con
 		return dir, nil
 	}
 	if err := os.MkdirAll(c.dir, 0o755); err != nil {
-		return "", fmt.Errorf("making the cache directory: %w", err)
+		return "", fmt.Errorf("creating the cache directory: %w", err)
 	}
 	unlock, err := c.lock(ctx, name)
 	if err != nil {
@@ -54,11 +54,11 @@ func (c cache) product(ctx context.Context, name, key string, build func(ctx con
 	// A killed build may have left its overlay; other mounts removeTree refuses.
 	if merged := filepath.Join(tmp, mergedDir); there(merged) {
 		if err := unix.Unmount(merged, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) {
-			return "", fmt.Errorf("unmounting what an interrupted build left at %s: %w", merged, err)
+			return "", fmt.Errorf("unmounting %s after an interrupted build: %w", merged, err)
 		}
 	}
 	if err := removeTree(tmp); err != nil {
-		return "", fmt.Errorf("removing what an interrupted build left: %w", err)
+		return "", fmt.Errorf("cleaning up after an interrupted build: %w", err)
 	}
 	if err := os.Mkdir(tmp, 0o755); err != nil {
 		return "", err
@@ -69,7 +69,7 @@ func (c cache) product(ctx context.Context, name, key string, build func(ctx con
 	// No fsync: after a power cut the worst is a rebuild of the cache by hand,
 	// and syncing gigabytes would cost every build.
 	if err := os.Rename(tmp, dir); err != nil {
-		return "", fmt.Errorf("putting %s into the cache: %w", name, err)
+		return "", fmt.Errorf("adding %s to the cache: %w", name, err)
 	}
 	return dir, c.prune(name, keepProducts)
 }
@@ -109,13 +109,13 @@ func (c cache) lock(ctx context.Context, name string) (unlock func(), err error)
 			return nil, fmt.Errorf("locking %s: %w", path, err)
 		}
 		if !said {
-			fmt.Fprintf(c.log, "image: %s is being built by another process, which holds %s; waiting for it\n", name, path)
+			fmt.Fprintf(c.log, "image: waiting for another process to build %s (lock: %s)\n", name, path)
 			said = true
 		}
 		select {
 		case <-ctx.Done():
 			f.Close()
-			return nil, fmt.Errorf("waiting for %s, which another process builds: %w", name, ctx.Err())
+			return nil, fmt.Errorf("waiting for another process to build %s: %w", name, ctx.Err())
 		case <-tick.C:
 		}
 	}
@@ -143,7 +143,7 @@ func treeKey(root string, names ...string) (string, error) {
 	for _, name := range names {
 		content, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
-			return "", fmt.Errorf("reading what the image is made from: %w", err)
+			return "", fmt.Errorf("reading the image sources: %w", err)
 		}
 		parts = append(parts, name, string(content))
 	}

@@ -39,7 +39,7 @@ func (b *builder) compile(ctx context.Context, list []component, bin string, fla
 	dir, packages := filepath.Join(b.source, list[0].path()), slices.Sorted(maps.Values(programs))
 	flags = slices.Concat(flags, compilerFlags, []string{"-tags", strings.Join(tags, ",")})
 	out := filepath.Join(filepath.Dir(bin), "out")
-	err := step(ctx, b.cache.log, "download and compile "+strings.Join(names, ", "), func(ctx context.Context) error {
+	err := step(ctx, b.cache.log, "downloading and compiling "+strings.Join(names, ", "), func(ctx context.Context) error {
 		defer b.screen.Show("")
 		work, err := b.outstanding(ctx, dir, slices.Concat(flags, packages))
 		if err != nil {

@@ -37,7 +37,7 @@ var debianFiles = map[string]string{
 func (b *builder) debian(ctx context.Context) (string, error) {
 	k := key("2", debianSuite, b.arch, strings.Join(debianPackages, ","), fmt.Sprint(debianFiles))
 	return b.cache.product(ctx, "debian", k, func(ctx context.Context, dir string) error {
-		return step(ctx, b.cache.log, "install Debian "+debianSuite+" (about 1 minute)", func(ctx context.Context) error {
+		return step(ctx, b.cache.log, "installing Debian "+debianSuite+" (about 1 minute)", func(ctx context.Context) error {
 			root := filepath.Join(dir, "root")
 			cmd := exec.CommandContext(ctx, "mmdebstrap", "--mode=root", "--variant=minbase", "--format=directory",
 				"--architectures="+b.arch, "--include="+strings.Join(debianPackages, ","), debianSuite, root)

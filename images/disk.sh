@@ -1,27 +1,27 @@
 #!/bin/bash
-# Makes what servers boot: Debian with a kernel, cloud-init, the agent, and all that a
-# lock file pins. It needs root.
+# Builds a bootable server image: Debian with a kernel, cloud-init, the agent, and every
+# artifact in a lock file. Requires root.
 #
-#   disk.sh [flags] DIR     write into DIR
+#   disk.sh [flags] DIR     write the image files to DIR
 #
 #   --lock FILE       the lock file; --from DIR reads its files from a directory
-#   --unpack          install its programs and import its images now, not at a first boot
-#   --formats LIST    of raw (GPT; UEFI and BIOS), qcow2, tar, ipxe; default: all
+#   --unpack          install the pinned binaries and import the images now, not at first boot
+#   --formats LIST    any of raw (GPT; UEFI and BIOS), qcow2, tar, ipxe; default: all
 #   --suite NAME      bookworm, or trixie (default)
-#   --arch NAME       amd64 or arm64; default: this machine's. Another one needs --agent,
-#                     and the packages qemu-user-static and arch-test
-#   --agent FILE      the bootstrap for the servers; default: the one that bakes
-#   --user-data DIR   of userdata render --format dir; the image then has the cluster's secret
-#   --packages LIST   more of Debian's, such as firmware-bnx2x,mdadm
-#   --overlay DIR     files to lay over the root
-#   --cmdline TEXT    more arguments for the kernel
-#   --debian FILE     keep the installed packages in this tar, or take them from it
+#   --arch NAME       amd64 or arm64; default: this machine's. Cross-building requires --agent
+#                     and the qemu-user-static and arch-test packages
+#   --agent FILE      the bootstrap binary to install; default: the one used for baking
+#   --user-data DIR   output of userdata render --format dir; puts the cluster secret in the image
+#   --packages LIST   additional Debian packages, such as firmware-bnx2x,mdadm
+#   --overlay DIR     files to copy over the root file system
+#   --cmdline TEXT    additional kernel arguments
+#   --debian FILE     cache the installed packages in this tar file, and reuse it if it exists
 #
 # Example:
 #   userdata lock --images && sudo images/disk.sh --lock cluster.lock.yaml out
 #
-# Exit codes: 0 done, 64 wrong command line, 69 a program is missing, 77 not root; else that
-# of the step that failed.
+# Exit codes: 0 success, 64 usage error, 69 a required program is missing, 77 not root;
+# otherwise the exit code of the failed step.
 set -euo pipefail
 umask 022
 here=$(dirname "$(readlink -f "$0")")
@@ -43,18 +43,18 @@ while [ $# -gt 0 ]; do
 	--unpack) unpack=yes ;;
 	--*=*) set -- "" "${1%%=*}" "${1#*=}" "${@:2}" ;;
 	--lock | --from | --formats | --suite | --arch | --agent | --user-data | --packages | --overlay | --cmdline | --debian)
-		[ $# -gt 1 ] || die 64 "$1 needs a value; see --help"
+		[ $# -gt 1 ] || die 64 "$1 requires a value; see --help"
 		name=${1#--}
 		printf -v "${name/-/_}" %s "$2"
 		shift
 		;;
-	-*) die 64 "there is no flag $1; see --help" ;;
-	*) [ -z "$out" ] || die 64 "two directories, $out and $1; expected one"; out=$1 ;;
+	-*) die 64 "unknown flag $1; see --help" ;;
+	*) [ -z "$out" ] || die 64 "expected one output directory, got $out and $1"; out=$1 ;;
 	esac
 	shift
 done
-[ -n "$out" ] || die 64 "which directory shall it write into? see --help"
-[[ $formats =~ ^(raw|qcow2|tar|ipxe)(,(raw|qcow2|tar|ipxe))*$ ]] || die 64 "--formats $formats: expected some of raw,qcow2,tar,ipxe"
+[ -n "$out" ] || die 64 "an output directory is required; see --help"
+[[ $formats =~ ^(raw|qcow2|tar|ipxe)(,(raw|qcow2|tar|ipxe))*$ ]] || die 64 "--formats $formats: expected one or more of raw,qcow2,tar,ipxe"
 [[ $suite =~ ^(bookworm|trixie)$ ]] || die 64 "--suite $suite: expected bookworm or trixie"
 case $arch in
 amd64) serial=ttyS0 efi=x86_64-efi loader=BOOTX64.EFI ;;
@@ -64,15 +64,15 @@ esac
 for name in lock from agent user_data overlay; do
 	[ -z "${!name}" ] || [ -e "${!name}" ] || die 64 "--${name/_/-}: ${!name} does not exist"
 done
-[ -z "$unpack" ] || [ -n "$lock" ] || die 64 "--unpack unpacks what a lock file pins; add --lock FILE"
-[ "$(id -u)" = 0 ] || die 77 "files in the image have owners, which only root can give them; run it with sudo"
+[ -z "$unpack" ] || [ -n "$lock" ] || die 64 "--unpack requires --lock FILE"
+[ "$(id -u)" = 0 ] || die 77 "root is required to set file ownership in the image; run with sudo"
 needs=(mmdebstrap:mmdebstrap mke2fs:e2fsprogs sfdisk:fdisk mkfs.vfat:dosfstools mcopy:mtools)
 ! wants qcow2 || needs+=(qemu-img:qemu-utils)
 ! wants ipxe || needs+=(zstd:zstd)
 missing=$(for need in "${needs[@]}"; do command -v "${need%:*}" >/dev/null || printf ' %s' "${need#*:}"; done)
-[ -z "$missing" ] || die 69 "programs are missing; apt-get install$missing"
+[ -z "$missing" ] || die 69 "required programs are missing; run apt-get install$missing"
 # Beside this script in the package, in bin/ of a clone.
-bootstrap=$(PATH=$here:$here/../bin:$PATH command -v bootstrap) || die 69 "there is no bootstrap to bake with; make build makes it"
+bootstrap=$(PATH=$here:$here/../bin:$PATH command -v bootstrap) || die 69 "bootstrap not found; run make build"
 cmdline="root=LABEL=muster-root ro console=tty0 console=$serial,115200${cmdline:+ $cmdline}"
 
 list=(
@@ -88,7 +88,7 @@ recipe() { echo "$suite ${list[*]} $packages $(find "$here/disk" -type f -print0
 
 # install_debian writes the packages into the tar $1.
 install_debian() {
-	say "installing Debian $suite for $arch (some minutes)"
+	say "installing Debian $suite for $arch (this takes a few minutes)"
 	# shellcheck disable=SC2016 # $1 is mmdebstrap's root
 	FILES=$here/disk RECIPE=$(recipe) mmdebstrap --quiet --mode=root --variant=minbase --format=tar --architectures="$arch" \
 		--components=main,non-free-firmware --include="${list[*]} $packages" \
@@ -112,7 +112,7 @@ make_grub() {
 		fi
 		set timeout=1
 		menuentry "Debian" { linux /vmlinuz $cmdline; initrd /initrd.img; }
-		menuentry "Debian, the former kernel" { linux /vmlinuz.old $cmdline; initrd /initrd.img.old; }
+		menuentry "Debian (previous kernel)" { linux /vmlinuz.old $cmdline; initrd /initrd.img.old; }
 	END
 	local make=(chroot "$root" grub-mkimage -c /boot/grub/early.cfg -p /boot/grub part_gpt ext2 search normal test linux gzio)
 	"${make[@]}" -O "$efi" -o "/boot/grub/$loader" all_video
@@ -125,7 +125,7 @@ make_root() {
 	say "baking"
 	mkdir "$root"
 	tar -C "$root" --numeric-owner --xattrs --xattrs-include='*' -xf "$debian"
-	grep -qsxF "$(recipe)" "$root/etc/muster-recipe" || die 64 "$debian was made with another --suite, --arch, --packages or release of this script; remove it, or name another file"
+	grep -qsxF "$(recipe)" "$root/etc/muster-recipe" || die 64 "$debian was built with a different --suite, --arch, --packages or version of this script; remove it, or specify another file"
 	# Empty, not "uninitialized": systemd-firstboot would ask questions on the console.
 	: >"$root/etc/machine-id"
 	ln -sf ../run/systemd/resolve/stub-resolv.conf "$root/etc/resolv.conf"
@@ -179,7 +179,7 @@ unpack_artifacts() {
 		for archive; do ctr --namespace k8s.io images import --local --discard-unpacked-layers "$archive"; done
 		kill $! && wait
 		rm -f /var/lib/containerd/io.containerd.grpc.v1.introspection/uuid' unpack "${archives[@]}" >"$work/unpack.log" 2>&1 ||
-		die 1 "the container images cannot be imported: $(tail -n 5 "$work/unpack.log")"
+		die 1 "cannot import the container images: $(tail -n 5 "$work/unpack.log")"
 }
 
 # make_raw lays out, in MiB: 1 the table, 1 GRUB for BIOS, 62 for UEFI, the root, 1 the table's copy.
@@ -219,8 +219,8 @@ make_ipxe() {
 	cp -L "$root/vmlinuz" "$root/initrd.img" "$made"
 	cat >"$made/boot.ipxe" <<-END
 		#!ipxe
-		# Writes disk.raw.zst to an empty disk, and boots it. Serve this directory by HTTP, and set
-		# muster-url to it, and muster-disk, before you chain here.
+		# Writes disk.raw.zst to an empty disk, and boots it. Serve this directory over HTTP. Before
+		# chaining to this script, set muster-url to the directory's URL, and set muster-disk.
 		isset \${muster-url} || set muster-url http://\${next-server}
 		kernel \${muster-url}/vmlinuz initrd=initrd.img $cmdline BOOTIF=01-\${netX/mac:hexhyp} muster.image=\${muster-url}/disk.raw.zst muster.sha256=$(sha256sum <"$made/disk.raw.zst" | cut -d' ' -f1) muster.disk=\${muster-disk} \${muster-args}
 		initrd \${muster-url}/initrd.img

@@ -45,16 +45,16 @@ build() {
 	rm -rf "$out"
 	mkdir -p "$out"
 	for arch in amd64 arm64; do
-		say "the agent for $arch"
+		say "building the agent for $arch"
 		agent "$arch" "$out"
 	done
-	say "the generator for Linux, macOS and Windows"
+	say "building userdata for Linux, macOS and Windows"
 	for arch in amd64 arm64; do
 		generator linux "$arch" "$out"
 		generator darwin "$arch" "$out"
 	done
 	generator windows amd64 "$out"
-	say "the packages"
+	say "building the packages"
 	images/package.sh "$out" amd64 arm64
 	(cd "$out" && sha256sum -- * >.sums && mv .sums SHA256SUMS)
 }
@@ -63,20 +63,20 @@ build() {
 check() {
 	local dir=$1
 	if [ -n "$(git status --porcelain)" ]; then
-		say "the tree has changes that are not committed, so there is no second copy of it to build; commit them first"
+		say "the working tree has uncommitted changes, so it cannot be cloned for a second build; commit them first"
 		exit 65
 	fi
 	tmp=$(mktemp -d)
 	# The module cache is read-only and shared; the build cache is not.
 	trap 'chmod -R u+w "$tmp"; rm -rf "$tmp"' EXIT
 	git clone --quiet "$PWD" "$tmp/somewhere-else"
-	say "again, in $tmp/somewhere-else and from an empty cache"
+	say "building again in $tmp/somewhere-else with an empty cache"
 	GOCACHE=$tmp/cache "$tmp/somewhere-else/images/dist.sh" "$tmp/again"
 	if ! diff "$dir/SHA256SUMS" "$tmp/again/SHA256SUMS" >&2; then
-		say "the two builds differ, as shown above; < is $dir"
+		say "the two builds differ (see the diff above; lines marked < are from $dir)"
 		exit 1
 	fi
-	say "both builds have the same bytes"
+	say "the two builds are identical"
 }
 
 export MUSTER_CACHE=${MUSTER_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/muster}

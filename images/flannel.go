@@ -64,7 +64,7 @@ func (b *builder) flannelSource(ctx context.Context, dir string) (modfile string
 func (b *builder) flannelImages(bin, root string) ([]oci.Image, error) {
 	filters, err := proxyTools(root, b.arch, "usr/bin/dash", "usr/bin/sleep")
 	if err != nil {
-		return nil, fmt.Errorf("collecting the tools of flannel from Debian: %w", err)
+		return nil, fmt.Errorf("collecting flannel's tools from Debian: %w", err)
 	}
 	copying, err := debianPrograms(root, b.arch, "usr/bin/cp")
 	if err != nil {

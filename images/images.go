@@ -152,22 +152,22 @@ type builder struct {
 
 func newBuilder(o Options) (*builder, error) {
 	if os.Geteuid() != 0 {
-		return nil, errors.New("building the servers' root needs root: packages are unpacked with their owners, and containerd mounts; run it with sudo")
+		return nil, errors.New("building the server root file system requires root privileges, to preserve file ownership and for containerd's mounts; run with sudo")
 	}
 	for _, need := range []struct{ program, pkg string }{{"mmdebstrap", "mmdebstrap"}, {"unshare", "util-linux"}, {"mount", "mount"}} {
 		if _, err := exec.LookPath(need.program); err != nil {
-			return nil, fmt.Errorf("%s is missing; apt-get install %s (make e2e and make demo install it)", need.program, need.pkg)
+			return nil, fmt.Errorf("%s is missing; run apt-get install %s (make e2e and make demo install it)", need.program, need.pkg)
 		}
 	}
 	if o.Cache == "" {
-		return nil, errors.New("no cache directory was given")
+		return nil, errors.New("no cache directory specified")
 	}
 	dir, err := filepath.Abs(o.Cache)
 	if err != nil {
 		return nil, err
 	}
 	if strings.ContainsAny(dir, ":,\\") {
-		return nil, fmt.Errorf("the cache directory %q holds a character that separates mount options (: , or \\); set MUSTER_CACHE to another one", dir)
+		return nil, fmt.Errorf("the cache directory %q contains a mount option separator (: , or \\); set MUSTER_CACHE to another directory", dir)
 	}
 	source := o.Source
 	if source == "" {
@@ -194,7 +194,7 @@ func findSource() (string, error) {
 			return dir, nil
 		}
 		if dir == filepath.Dir(dir) {
-			return "", fmt.Errorf("%s is not inside the muster repository, which holds the pinned sources of the image; run it there", start)
+			return "", fmt.Errorf("%s is not inside the muster repository, which contains the pinned image sources; run the command from the repository", start)
 		}
 	}
 }

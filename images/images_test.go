@@ -170,7 +170,7 @@ func TestProductIsBuiltOnceByMany(t *testing.T) {
 	if _, err := c.product(ctx, "thing", "k2", nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("with the lock held: %v; want the wait to end with its context", err)
 	}
-	if !strings.Contains(log.String(), "thing is being built by another process") {
+	if !strings.Contains(log.String(), "waiting for another process to build thing") {
 		t.Errorf("the wait was not explained: %q", log.String())
 	}
 }

@@ -14,7 +14,7 @@ say() { echo "install: $*" >&2; }
 bin=$1
 to=${DESTDIR:-}${PREFIX:-/usr/local}
 for program in userdata bootstrap; do
-	[ -x "$bin/$program" ] || { say "$bin/$program is not there; make build makes it"; exit 69; }
+	[ -x "$bin/$program" ] || { say "$bin/$program not found; run make build"; exit 69; }
 done
 cd "$(dirname "$0")/.." && bin=$(cd "$OLDPWD" && realpath "$bin")
 
@@ -26,7 +26,7 @@ literal() { printf '.nf\n'; "$@" --help | roff; printf '.fi\n'; }
 
 # bootstrap_manual is bootstrap(8). The agent does not hold it: servers need none.
 bootstrap_manual() {
-	printf '.TH BOOTSTRAP 8 2026-11-26 muster "muster manual"\n.SH NAME\nbootstrap \\- turn servers into members of their Kubernetes cluster\n.SH DESCRIPTION\n'
+	printf '.TH BOOTSTRAP 8 2026-11-26 muster "muster manual"\n.SH NAME\nbootstrap \\- turn servers into Kubernetes cluster nodes\n.SH DESCRIPTION\n'
 	literal "$bin/bootstrap"
 	local command
 	for command in $("$bin/bootstrap" --help | sed -n 's/^  \([a-z-]\{1,\}\)  *[a-z].*/\1/p' | grep -vx bootstrap); do
@@ -51,4 +51,4 @@ done
 for page in README.md LICENSE docs/*.md docs/*/* docs/*.json; do
 	[ ! -e "$page" ] || lay "share/doc/muster/$page" <"$page"
 done
-say "userdata and bootstrap are in $to/bin"
+say "installed userdata and bootstrap in $to/bin"

@@ -19,7 +19,7 @@ var triplets = map[string]string{"amd64": "x86_64-linux-gnu", "arm64": "aarch64-
 func libraries(root, arch string, programs ...string) (libs []string, loader string, err error) {
 	triplet, ok := triplets[arch]
 	if !ok {
-		return nil, "", fmt.Errorf("the library directory of Debian for %s is not known; amd64 and arm64 are", arch)
+		return nil, "", fmt.Errorf("unsupported architecture %s: Debian's library directory is known only for amd64 and arm64", arch)
 	}
 	dir := "usr/lib/" + triplet
 	seen := map[string]bool{}

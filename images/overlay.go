@@ -31,7 +31,7 @@ func (b *builder) overlay(ctx context.Context, name, upper string, lower []strin
 	// directory of other overlays, where metacopies and redirects are refused.
 	options := fmt.Sprintf("lowerdir=%s,upperdir=%s,workdir=%s,index=off,metacopy=off,redirect_dir=off", strings.Join(lower, ":"), upper, work)
 	if err := unix.Mount("overlay", merged, "overlay", 0, options); err != nil {
-		return fmt.Errorf("mounting the layers of %s at %s: %w; the cache must be on a file system that overlay can use (ext4, xfs), not on an overlay: set MUSTER_CACHE", name, merged, err)
+		return fmt.Errorf("mounting the layers of %s at %s: %w; set MUSTER_CACHE to a directory on a file system that overlayfs supports (ext4, xfs), not on another overlay", name, merged, err)
 	}
 	err = change(merged)
 	if err2 := unix.Unmount(merged, 0); err2 != nil {

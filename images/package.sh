@@ -24,7 +24,7 @@ VERSION=${VERSION:-$(date -u -d "@$SOURCE_DATE_EPOCH" +0.0.0-git%Y%m%d%H%M%S)}
 MAINTAINER='The muster authors <mustermetal@users.noreply.github.com>'
 export SOURCE_DATE_EPOCH VERSION MAINTAINER
 
-echo "package: compiling nfpm from its pinned source (cold: about a minute)" >&2
+echo "package: compiling nfpm from its pinned source (about a minute the first time)" >&2
 env CGO_ENABLED=0 GOFLAGS= go -C images/nfpm build -o "$stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 lay() { for program in bootstrap userdata; do install -m 755 "$dir/${program}_linux_$1" "$stage/$program"; done; }
 lay "$(go env GOHOSTARCH)"

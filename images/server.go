@@ -23,7 +23,7 @@ func (b *builder) server(ctx context.Context, components, debian string, archive
 	k := key(parts...)
 	return b.cache.product(ctx, "server", k, func(ctx context.Context, dir string) error {
 		bin := filepath.Join(components, "bin")
-		err := step(ctx, b.cache.log, "lay the artefacts into the server's root", func(ctx context.Context) error {
+		err := step(ctx, b.cache.log, "installing the artifacts into the server root", func(ctx context.Context) error {
 			return b.overlay(ctx, "artefacts", filepath.Join(dir, "root"), []string{filepath.Join(debian, "root")}, func(merged string) error {
 				_, err := bake.Bake(ctx, bake.Options{Root: merged, Artifacts: bin})
 				return err
@@ -32,7 +32,7 @@ func (b *builder) server(ctx context.Context, components, debian string, archive
 		if err != nil {
 			return err
 		}
-		return step(ctx, b.cache.log, "import the images into a containerd store", func(ctx context.Context) error {
+		return step(ctx, b.cache.log, "importing the images into a containerd store", func(ctx context.Context) error {
 			return b.fillStore(ctx, bin, archives, filepath.Join(dir, "containerd"))
 		})
 	})
@@ -47,7 +47,7 @@ func (b *builder) bake(ctx context.Context, agent, artifacts string, lower []str
 	}
 	sum, err := fileKey(agent)
 	if errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("there is no agent at %s; make build makes it", agent)
+		return "", fmt.Errorf("agent not found at %s; run make build", agent)
 	}
 	if err != nil {
 		return "", err
@@ -62,7 +62,7 @@ func (b *builder) bake(ctx context.Context, agent, artifacts string, lower []str
 		name, parts, args = "light", append(parts, programs), append(args, "--artifacts", artifacts)
 	}
 	return b.cache.product(ctx, name, key(parts...), func(ctx context.Context, dir string) error {
-		return step(ctx, b.cache.log, "bake the agent into the server's root", func(ctx context.Context) error {
+		return step(ctx, b.cache.log, "baking the agent into the server root", func(ctx context.Context) error {
 			return b.overlay(ctx, "bake", filepath.Join(dir, "root"), lower, func(merged string) error {
 				return b.cache.runCommand(name, exec.CommandContext(ctx, agent, append(args, "--root", merged)...))
 			})
@@ -82,7 +82,7 @@ func dirKey(dir string) (string, error) {
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("reading the artefacts: %w", err)
+		return "", fmt.Errorf("reading the artifacts: %w", err)
 	}
 	return key(parts...), nil
 }

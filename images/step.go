@@ -54,7 +54,7 @@ func (c cache) runLogged(name string, cmd *exec.Cmd, connect func(log io.Writer)
 		cmd.WaitDelay = 20 * time.Second
 	}
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("%s: %w; its last lines:\n%s\n(all of it: %s)", filepath.Base(cmd.Path), err, lastLines(path, 12), path)
+		return fmt.Errorf("%s: %w; last lines of output:\n%s\n(full log: %s)", filepath.Base(cmd.Path), err, lastLines(path, 12), path)
 	}
 	return nil
 }

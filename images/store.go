@@ -54,7 +54,7 @@ func (b *builder) fillStore(ctx context.Context, bin string, archives []string, 
 	go func() { exited <- daemon.Wait() }()
 	err = b.importArchives(ctx, bin, archives, socket, exited)
 	if err != nil {
-		err = fmt.Errorf("%w; containerd's last lines:\n%s\n(all of it: %s)", err, lastLines(logFile.Name(), 6), logFile.Name())
+		err = fmt.Errorf("%w; last lines of containerd output:\n%s\n(full log: %s)", err, lastLines(logFile.Name(), 6), logFile.Name())
 	}
 	if err = errors.Join(err, stop(daemon, exited)); err != nil {
 		return err
@@ -92,7 +92,7 @@ func archivesIn(dirs []string) (files []string, err error) {
 	for _, dir := range dirs {
 		found, err := filepath.Glob(filepath.Join(dir, "*.tar")) // sorted
 		if err != nil || len(found) == 0 {
-			return nil, errors.Join(err, fmt.Errorf("%s holds no archive", dir))
+			return nil, errors.Join(err, fmt.Errorf("%s contains no archives", dir))
 		}
 		files = append(files, found...)
 	}
@@ -114,9 +114,9 @@ func waitSocket(ctx context.Context, socket string, exited <-chan error) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("containerd does not answer at %s after %s: %w", socket, patience, err)
+			return fmt.Errorf("containerd is not responding at %s after %s: %w", socket, patience, err)
 		case err := <-exited:
-			return fmt.Errorf("containerd ended at its start: %v", err) //nolint:errorlint // nil for exit code 0
+			return fmt.Errorf("containerd exited during startup: %v", err) //nolint:errorlint // nil for exit code 0
 		case <-tick.C:
 		}
 	}
@@ -137,6 +137,6 @@ func stop(daemon *exec.Cmd, exited <-chan error) error {
 		}
 		return nil
 	case <-time.After(30 * time.Second):
-		return errors.Join(errors.New("containerd did not end within 30 s of SIGTERM and was killed; its store is not used"), daemon.Process.Kill())
+		return errors.Join(errors.New("containerd did not exit within 30 s of SIGTERM and was killed; its store will not be used"), daemon.Process.Kill())
 	}
 }

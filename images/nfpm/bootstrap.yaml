@@ -9,7 +9,7 @@ homepage: https://github.com/mustermetal/muster
 license: Apache-2.0
 description: |-
   agent that turns bare-metal servers into a Kubernetes cluster
-  It does nothing until a server has user-data of muster-userdata.
+  The agent is inactive until the server has user-data from muster-userdata.
 overrides:
   deb:
     recommends: [conntrack, ethtool, iproute2, iptables, nftables, socat]

@@ -7,9 +7,9 @@ maintainer: ${MAINTAINER}
 homepage: https://github.com/mustermetal/muster
 license: Apache-2.0
 description: |-
-  writes user-data with which bare-metal servers become a Kubernetes cluster
-  It checks a cluster file, pins what servers install, and renders for
-  cloud-init or Ignition.
+  generates user-data that turns bare-metal servers into a Kubernetes cluster
+  It validates a cluster file, pins the artifacts that servers install, and
+  renders user-data for cloud-init or Ignition.
 deb: {fields: {Source: muster}}
 rpm: {buildhost: muster}
 contents:

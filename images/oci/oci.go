@@ -128,7 +128,7 @@ func layerOf(files []File) ([]byte, error) {
 	}
 	for _, f := range files {
 		if f.Path == "" || strings.HasPrefix(f.Path, "/") || path.Clean(f.Path) != f.Path {
-			return nil, fmt.Errorf("path %q is not clean and relative", f.Path)
+			return nil, fmt.Errorf("path %q must be clean and relative", f.Path)
 		}
 		if err := addDir(w, made, path.Dir(f.Path)); err != nil {
 			return nil, err

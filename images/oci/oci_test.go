@@ -131,7 +131,7 @@ func TestWriteErrors(t *testing.T) {
 	}{
 		"no tag":           {Image{Name: "localhost:5000/pause"}, "no tag"},
 		"absolute path":    {Image{Name: "a:1", Files: []File{{Path: "/etc/passwd"}}}, `path "/etc/passwd"`},
-		"path climbs":      {Image{Name: "a:1", Files: []File{{Path: "a/../../b"}}}, "not clean"},
+		"path climbs":      {Image{Name: "a:1", Files: []File{{Path: "a/../../b"}}}, "must be clean"},
 		"source is missed": {Image{Name: "a:1", Files: []File{{Path: "a", Source: filepath.Join(t.TempDir(), "gone")}}}, "adding a: open"},
 	} {
 		t.Run(name, func(t *testing.T) {

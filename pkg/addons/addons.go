@@ -85,10 +85,10 @@ func parseState(text string) (State, error) {
 	}
 	var s State
 	if err := json.Unmarshal([]byte(text), &s); err != nil {
-		return s, fmt.Errorf("it was not written by muster (%w); delete it, and every add-on is applied again", err)
+		return s, fmt.Errorf("not written by muster (%w); delete it to reapply all add-ons", err)
 	}
 	if s.Version != stateVersion {
-		return s, fmt.Errorf("it has version %d, this agent supports version %d: a control plane with a newer agent applies the add-ons", s.Version, stateVersion)
+		return s, fmt.Errorf("version %d is not supported by this agent (expected %d): a control plane with a newer agent will apply the add-ons", s.Version, stateVersion)
 	}
 	return s, nil
 }
@@ -124,15 +124,15 @@ func decide(s State, list string, revision uint64, me string, first bool, silent
 	case s.List == list && s.Done:
 		return rest, ""
 	case s.List != "" && s.List != list && revision < s.Revision:
-		return rest, fmt.Sprintf("the control planes apply the list of add-ons of revision %d; nothing is applied from here", s.Revision)
+		return rest, fmt.Sprintf("the control planes are applying the add-ons of revision %d; this server is not applying any", s.Revision)
 	case s.List != "" && s.List != list && revision == s.Revision:
-		return rest, "the cluster has a different list of add-ons than this server's cluster file, so this server applies none; bootstrap apply changes the list for the whole cluster"
+		return rest, "the cluster's add-on list differs from this server's cluster file, so this server is not applying any; use bootstrap apply to change the list for the whole cluster"
 	case s.Holder == me || s.Holder == "" && first || silent >= takeOver:
 		return work, ""
 	case s.Holder == "":
-		return wait, fmt.Sprintf("the first control plane to apply the add-ons; this one does after %s", takeOver)
+		return wait, fmt.Sprintf("the first control plane to apply the add-ons; this server will take over after %s", takeOver)
 	}
-	return wait, fmt.Sprintf("instance %s to apply the add-ons; this server takes over if that one makes no progress for %s", s.Holder, takeOver)
+	return wait, fmt.Sprintf("instance %s to apply the add-ons; this server will take over if there is no progress for %s", s.Holder, takeOver)
 }
 
 // begin returns the state in which me applies the list.

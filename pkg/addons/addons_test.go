@@ -25,13 +25,13 @@ func TestDecide(t *testing.T) {
 		{"nothing yet, another", State{}, false, takeOver - 1, wait, "the first control plane to apply"},
 		{"nothing for long, another", State{}, false, takeOver, work, ""},
 		{"done", State{List: "l", Holder: "b", Done: true}, false, takeOver, rest, ""},
-		{"done long ago with another list", State{List: "m", Revision: 3, Holder: "me", Done: true}, true, takeOver, rest, "a different list of add-ons"},
-		{"another list under way", State{List: "m", Revision: 3, Holder: "me"}, true, takeOver, rest, "a different list of add-ons"},
+		{"done long ago with another list", State{List: "m", Revision: 3, Holder: "me", Done: true}, true, takeOver, rest, "add-on list differs"},
+		{"another list under way", State{List: "m", Revision: 3, Holder: "me"}, true, takeOver, rest, "add-on list differs"},
 		{"mine, after a restart", State{List: "l", Holder: "me"}, false, 0, work, ""},
 		{"a later revision, mine", State{List: "m", Revision: 2, Holder: "me", Done: true}, false, 0, work, ""},
 		{"a later revision, another's", State{List: "m", Revision: 2, Holder: "b", Done: true}, true, takeOver - 1, wait, "instance b to apply"},
 		{"a later revision, another's that is gone", State{List: "m", Revision: 2, Holder: "b", Done: true}, false, takeOver, work, ""},
-		{"an earlier revision", State{List: "m", Revision: 4, Holder: "me"}, true, takeOver, rest, "of revision 4; nothing is applied from here"},
+		{"an earlier revision", State{List: "m", Revision: 4, Holder: "me"}, true, takeOver, rest, "of revision 4; this server is not applying any"},
 		{"another's", State{List: "l", Holder: "b"}, true, takeOver - 1, wait, "instance b to apply"},
 		{"another's that stands still", State{List: "l", Holder: "b"}, false, takeOver, work, ""},
 	}
@@ -112,8 +112,8 @@ func TestParseState(t *testing.T) {
 	for text, want := range map[string]string{
 		"":              "",
 		`{"version":1}`: "",
-		`{"version":2}`: "it has version 2, this agent supports version 1: a control plane with a newer agent applies the add-ons",
-		"x":             "it was not written by muster (invalid character 'x' looking for beginning of value); delete it, and every add-on is applied again",
+		`{"version":2}`: "version 2 is not supported by this agent (expected 1): a control plane with a newer agent will apply the add-ons",
+		"x":             "not written by muster (invalid character 'x' looking for beginning of value); delete it to reapply all add-ons",
 	} {
 		_, err := parseState(text)
 		got := ""

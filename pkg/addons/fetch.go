@@ -44,17 +44,17 @@ func Fetch(ctx context.Context, a cluster.Addon) ([]byte, error) {
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answers %s", a.URL, response.Status)
+		return nil, fmt.Errorf("%s returned %s", a.URL, response.Status)
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, fetchMax+1))
 	if err != nil {
 		return nil, fmt.Errorf("reading %s: %w", a.URL, err)
 	}
 	if len(data) > fetchMax {
-		return nil, fmt.Errorf("%s answers more than %d bytes", a.URL, fetchMax)
+		return nil, fmt.Errorf("%s returned more than %d bytes", a.URL, fetchMax)
 	}
 	if sum := sha256.Sum256(data); hex.EncodeToString(sum[:]) != a.SHA256 {
-		return nil, fmt.Errorf("%s answers %d bytes with the sha256 %x, expected %s: another version, or an error page", a.URL, len(data), sum, a.SHA256)
+		return nil, fmt.Errorf("%s returned %d bytes with sha256 %x, expected %s: this may be a different version or an error page", a.URL, len(data), sum, a.SHA256)
 	}
 	return data, nil
 }

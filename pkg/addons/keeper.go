@@ -58,7 +58,7 @@ const (
 )
 
 // errTurnLost says that another server applies the add-ons now.
-var errTurnLost = errors.New("another control plane began to apply the add-ons")
+var errTurnLost = errors.New("another control plane started applying the add-ons")
 
 // Run returns when the list is applied, by this server or by another, or is not for
 // this server to apply. report hears how far each add-on is, and what went wrong.
@@ -108,7 +108,7 @@ func (k *Keeper) load(ctx context.Context) (State, string, error) {
 	}
 	s, err := parseState(text)
 	if err != nil {
-		return State{}, "", fmt.Errorf("the state of the add-ons in the ConfigMap kube-system/%s: %w", k.ConfigMap, err)
+		return State{}, "", fmt.Errorf("reading the add-on state from ConfigMap kube-system/%s: %w", k.ConfigMap, err)
 	}
 	return s, version, nil
 }
@@ -152,7 +152,7 @@ func (r *run) all(ctx context.Context) error {
 	gone, left := r.state.surplus()
 	if len(gone) > 0 {
 		if err := r.beating(ctx, func(ctx context.Context) error { return r.Cluster.Delete(ctx, gone) }); err != nil {
-			return fmt.Errorf("deleting what is no longer in the list of add-ons: %w", err)
+			return fmt.Errorf("deleting removed add-ons: %w", err)
 		}
 	}
 	if err := r.save(ctx, r.state.finished(left)); err != nil {
@@ -230,9 +230,9 @@ func (r *run) insist(ctx context.Context, a cluster.Addon, what string, try func
 		}
 		var late error
 		if r.Now().Sub(began) >= timeout {
-			late = fmt.Errorf("add-on %s waits for %s for more than %s: %w", a.Name, what, timeout, err)
+			late = fmt.Errorf("add-on %s has been waiting for %s for more than %s: %w", a.Name, what, timeout, err)
 		}
-		r.report(r.status(r.state, fmt.Sprintf("waits for %s: %v", what, err)), late)
+		r.report(r.status(r.state, fmt.Sprintf("waiting for %s: %v", what, err)), late)
 		if err := r.beat(ctx); err != nil {
 			return err
 		}
@@ -276,7 +276,7 @@ func (r *run) beat(ctx context.Context) error {
 func (r *run) save(ctx context.Context, s State) error {
 	text, err := json.Marshal(s)
 	if err != nil {
-		return fmt.Errorf("writing the state of the add-ons: %w", err)
+		return fmt.Errorf("writing the add-on state: %w", err)
 	}
 	version, err := r.Store.Save(ctx, string(text), r.version)
 	if err != nil {

@@ -186,7 +186,7 @@ func TestWhatTakesLongIsAProblem(t *testing.T) {
 		a := addon("pool", "IPPool a")
 		a.Timeout = time.Minute
 		r := run1(t, t.Context(), w.keeper("a", true, a))
-		const want = `add-on pool waits for its manifests to be applied for more than 1m0s: no matches for kind in "IPPool a"`
+		const want = `add-on pool has been waiting for its manifests to be applied for more than 1m0s: no matches for kind in "IPPool a"`
 		if len(r.problems) != 20-12 || r.problems[0] != want {
 			t.Errorf("problems %q, expected 8 times %q", r.problems, want)
 		}
@@ -261,7 +261,7 @@ func TestTakenOver(t *testing.T) {
 		time.Sleep(look) // virtual
 		synctest.Wait()
 		r.mu.Lock()
-		if got := r.list[1].Detail; got != "instance a to apply the add-ons; this server takes over if that one makes no progress for 2m0s" {
+		if got := r.list[1].Detail; got != "instance a to apply the add-ons; this server will take over if there is no progress for 2m0s" {
 			t.Errorf("b waits for %q", got)
 		}
 		r.mu.Unlock()
@@ -304,7 +304,7 @@ func TestTurnLost(t *testing.T) {
 			w.text, w.version = encodeState(t, s), w.version+1
 		}
 		r := run1(t, t.Context(), w.keeper("a", true, list...)) // takes over when b stands still
-		if len(r.problems) == 0 || !strings.Contains(r.problems[0], "another control plane began to apply") {
+		if len(r.problems) == 0 || !strings.Contains(r.problems[0], "another control plane started applying") {
 			t.Errorf("problems: %q", r.problems)
 		}
 		if diff := cmp.Diff([]string{"DaemonSet cni", "DaemonSet cni", "Deployment lb"}, w.applied); diff != "" {

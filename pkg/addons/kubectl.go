@@ -41,7 +41,7 @@ func (k Kubectl) Apply(ctx context.Context, manifests []byte) ([]Object, error) 
 	for line := range strings.Lines(out) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		if len(f) != 4 {
-			return nil, fmt.Errorf("kubectl apply says %q, expected apiVersion, kind, namespace and name", line)
+			return nil, fmt.Errorf("unexpected kubectl apply output %q, expected apiVersion, kind, namespace and name", line)
 		}
 		objects = append(objects, Object{APIVersion: f[0], Kind: f[1], Namespace: f[2], Name: f[3]})
 	}

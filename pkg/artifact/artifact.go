@@ -77,7 +77,7 @@ func (it item) hasSize(size int64) bool { return size == it.Size || it.Size == 0
 func (s *Store) item(p cluster.Pin) (item, error) {
 	it := item{name: p.Name, Digest: p.For(s.Arch)}
 	if it.SHA256 == "" {
-		return it, fmt.Errorf("%s is not pinned for %s: run userdata lock with spec.artifacts.architectures, and render again", p.Name, s.Arch)
+		return it, fmt.Errorf("%s is not pinned for %s: add the architecture to spec.artifacts.architectures, run userdata lock, and render again", p.Name, s.Arch)
 	}
 	for _, u := range p.URLs {
 		it.urls = append(it.urls, strings.ReplaceAll(u, "ARCH", s.Arch))
@@ -93,7 +93,7 @@ const parallel = 4
 // had, even if another one fails. report hears how far it is.
 func (s *Store) Fetch(ctx context.Context, pins []cluster.Pin, report func(member.Fetching)) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
-		return fmt.Errorf("making room for artifacts: %w", err)
+		return fmt.Errorf("creating the artifact directory: %w", err)
 	}
 	var missing []item
 	var errs []error
@@ -145,10 +145,10 @@ func (s *Store) checkSpace(missing []item) error {
 	}
 	free, err := s.Free(s.Dir)
 	if err != nil {
-		return fmt.Errorf("asking for the space at %s: %w", s.Dir, err)
+		return fmt.Errorf("checking free space in %s: %w", s.Dir, err)
 	}
 	if free < need {
-		return fmt.Errorf("%s has %d MiB free, expected at least %d for artifacts; free space or use a larger disk", s.Dir, free>>20, need>>20)
+		return fmt.Errorf("%s has %d MiB free, but artifacts need at least %d MiB; free up space or use a larger disk", s.Dir, free>>20, need>>20)
 	}
 	return nil
 }
@@ -174,7 +174,7 @@ func isSum(name string) bool {
 // there is none of that name.
 func (s *Store) Open(sum string) (*os.File, error) {
 	if !isSum(sum) {
-		return nil, fmt.Errorf("%q is not a sha256: %w", sum, fs.ErrNotExist)
+		return nil, fmt.Errorf("%q is not a valid sha256: %w", sum, fs.ErrNotExist)
 	}
 	f, err := os.Open(s.path(sum))
 	if errors.Is(err, fs.ErrNotExist) && s.Baked != "" {
@@ -227,7 +227,7 @@ func (s *Store) verify(ctx context.Context, f *os.File, it item) error {
 		return fmt.Errorf("reading %s from the cache: %w", it.name, err)
 	}
 	if have := hex.EncodeToString(hash.Sum(nil)); have != it.SHA256 {
-		return errors.Join(fmt.Errorf("%s in the cache has sha256 %s, expected %s: the disk is faulty or the file was changed; it is downloaded again", it.name, have, it.SHA256), os.Remove(f.Name()))
+		return errors.Join(fmt.Errorf("cached %s has sha256 %s, expected %s: the disk is faulty or the file was modified; it will be downloaded again", it.name, have, it.SHA256), os.Remove(f.Name()))
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func TestMirrors(t *testing.T) {
 		t.Fatalf("cached %d bytes, %v", len(got), err)
 	}
 	faults := strings.Join(p.Faults, "\n")
-	for _, want := range []string{dead.URL + ": dial tcp ", evil.URL + ": it is another file: its sha256 is " + sumOf(bytes.Repeat([]byte("KUBELET"), 1000)) + ", pinned is " + sumOf(body)} {
+	for _, want := range []string{dead.URL + ": dial tcp ", evil.URL + ": wrong file: sha256 is " + sumOf(bytes.Repeat([]byte("KUBELET"), 1000)) + ", expected " + sumOf(body)} {
 		if !strings.Contains(faults, want) {
 			t.Errorf("progress does not say %q:\n%s", want, faults)
 		}
@@ -114,7 +114,7 @@ func TestAllCorrupt(t *testing.T) {
 	s := newStore(t)
 	pins := []cluster.Pin{pin("runc", body, a.URL+"/runc", b.URL+"/runc")}
 	err := s.Fetch(t.Context(), pins, func(member.Fetching) {})
-	want := fmt.Sprintf("runc cannot be downloaded: %s/runc: it is another file: its sha256 is %s, pinned is %s; %s/runc: it is another file: longer than the pinned 11 bytes",
+	want := fmt.Sprintf("cannot download runc: %s/runc: wrong file: sha256 is %s, expected %s; %s/runc: wrong file: larger than the pinned 11 bytes",
 		a.URL, sumOf([]byte("runc ITSELF")), sumOf(body), b.URL)
 	if err == nil || err.Error() != want {
 		t.Errorf("%v\nexpected %s", err, want)
@@ -124,7 +124,7 @@ func TestAllCorrupt(t *testing.T) {
 	}
 	asked := len(a.asked)
 	err = s.Fetch(t.Context(), pins, func(member.Fetching) {})
-	if err == nil || len(a.asked) != asked || !strings.Contains(err.Error(), "served another file with another sha256; retry in 10m0s") {
+	if err == nil || len(a.asked) != asked || !strings.Contains(err.Error(), "served the wrong file (sha256 mismatch); retrying in 10m0s") {
 		t.Errorf("again: %v, asked %v", err, a.asked)
 	}
 	s.Now = func() time.Time { return time.Now().Add(corruptRetry + time.Second) }
@@ -209,7 +209,7 @@ func TestSlow(t *testing.T) {
 		{[]string{"silent", "fast"}, window, "http://silent: too slow: 0 bytes in 15s, expected at least 491520", ""},
 		{[]string{"slow"}, 100 * time.Second, "", ""},
 		{[]string{"slow", "silent"}, 2*window + 100*time.Second - 14*time.Second, "http://slow: too slow", ""},
-		{[]string{"silent"}, window, "http://silent: too slow", "f cannot be downloaded: http://silent/f: too slow: 0 bytes in 15s, expected at least 1"},
+		{[]string{"silent"}, window, "http://silent: too slow", "cannot download f: http://silent/f: too slow: 0 bytes in 15s, expected at least 1"},
 	} {
 		t.Run(strings.Join(row.hosts, " "), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -288,7 +288,7 @@ func TestSpace(t *testing.T) {
 	p := pin("images-core", []byte("x"), "http://127.0.0.1:1/x")
 	p.AMD64.Size = 500 << 20
 	err := s.Fetch(t.Context(), []cluster.Pin{p}, func(member.Fetching) {})
-	if err == nil || !strings.Contains(err.Error(), "has 100 MiB free, expected at least 564 for artifacts") {
+	if err == nil || !strings.Contains(err.Error(), "has 100 MiB free, but artifacts need at least 564 MiB") {
 		t.Error(err)
 	}
 	p.AMD64 = cluster.Digest{}

@@ -25,7 +25,7 @@ type source struct {
 
 var (
 	errSlow    = errors.New("too slow")
-	errCorrupt = errors.New("another file")
+	errCorrupt = errors.New("wrong file")
 )
 
 // fetch tries every place. One that is merely slow is left for the next, and asked
@@ -64,7 +64,7 @@ func (s *Store) fetch(ctx context.Context, it item, peers []Peer) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s cannot be downloaded: %s", it.name, strings.Join(failures, "; "))
+	return fmt.Errorf("cannot download %s: %s", it.name, strings.Join(failures, "; "))
 }
 
 // sources lists where an artefact may be, the nearest first.
@@ -144,7 +144,7 @@ func (s *Store) fetchFrom(ctx context.Context, it item, f source, patient bool) 
 	since, bad := s.corrupt[f.location]
 	s.mu.Unlock()
 	if left := corruptRetry - s.Now().Sub(since); bad && left > 0 {
-		return fmt.Errorf("served %w with another sha256; retry in %s", errCorrupt, left.Round(time.Second))
+		return fmt.Errorf("served the %w (sha256 mismatch); retrying in %s", errCorrupt, left.Round(time.Second))
 	}
 	whole, err := s.download(ctx, it, f, patient)
 	if errors.Is(err, errCorrupt) && !whole {
@@ -228,11 +228,11 @@ func restart(part *os.File, hash interface{ Reset() }) error {
 func (s *Store) finish(part *os.File, it item, size int64, sum string) error {
 	switch {
 	case size < it.Size:
-		return fmt.Errorf("ended after %d of %d bytes", size, it.Size)
+		return fmt.Errorf("download ended after %d of %d bytes", size, it.Size)
 	case size > it.limit():
-		return errors.Join(fmt.Errorf("it is %w: longer than the pinned %d bytes", errCorrupt, it.limit()), os.Remove(part.Name()))
+		return errors.Join(fmt.Errorf("%w: larger than the pinned %d bytes", errCorrupt, it.limit()), os.Remove(part.Name()))
 	case sum != it.SHA256:
-		return errors.Join(fmt.Errorf("it is %w: its sha256 is %s, pinned is %s", errCorrupt, sum, it.SHA256), os.Remove(part.Name()))
+		return errors.Join(fmt.Errorf("%w: sha256 is %s, expected %s", errCorrupt, sum, it.SHA256), os.Remove(part.Name()))
 	}
 	if err := part.Sync(); err != nil {
 		return err

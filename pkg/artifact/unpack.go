@@ -71,7 +71,7 @@ func (l *installation) extract(name string, f io.Reader) error {
 	if magic[0] != 0x1f || magic[1] != 0x8b { // gzip, RFC 1952
 		dest, ok := l.place(name)
 		if !ok {
-			return fmt.Errorf("muster does not know what to do with the file %s", name)
+			return fmt.Errorf("cannot install unknown artifact %s", name)
 		}
 		return l.write(dest, r)
 	}

@@ -109,7 +109,7 @@ func TestRot(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := s.Install(t.Context(), p, func(string) (string, bool) { return filepath.Join(t.TempDir(), "x"), true })
-	if err == nil || !strings.Contains(err.Error(), "the disk is faulty or the file was changed; it is downloaded again") {
+	if err == nil || !strings.Contains(err.Error(), "the disk is faulty or the file was modified; it will be downloaded again") {
 		t.Error(err)
 	}
 	if _, err := os.Stat(s.path(p.AMD64.SHA256)); !errors.Is(err, fs.ErrNotExist) {

@@ -53,7 +53,7 @@ type IdentityError struct {
 // Error lists every finding with its remedy, one a line.
 func (e *IdentityError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "the image has the identity of a server, which all servers booted from it would share; nothing was written")
+	fmt.Fprintf(&b, "the image contains a server identity that every server booted from it would share; nothing was written")
 	for _, f := range e.Findings {
 		fmt.Fprintf(&b, "\n  %s", f)
 	}
@@ -77,7 +77,7 @@ func Bake(ctx context.Context, o Options) (Report, error) {
 	if o.Clean {
 		// The running system's own machine id is in use by every process on it.
 		if same, err := isRunningRoot(o.Root); err != nil || same {
-			return r, errors.Join(err, errors.New("--clean would remove the identity of this running system; bake a mounted copy of the root, or clean up by hand as listed"))
+			return r, errors.Join(err, errors.New("--clean would remove the identity of this running system; bake a mounted copy of the root, or clean up the listed files manually"))
 		}
 	}
 	if r.Findings, err = inspect(root); err != nil {
@@ -120,7 +120,7 @@ func open(dir string) (*os.Root, error) {
 		}
 	}
 	root.Close()
-	return nil, fmt.Errorf("%s has neither etc/os-release nor usr/lib/os-release, so it is not the root of an operating system; check that the image is mounted there", dir)
+	return nil, fmt.Errorf("%s is not an operating system root: neither etc/os-release nor usr/lib/os-release exists; check that the image is mounted there", dir)
 }
 
 func isRunningRoot(dir string) (bool, error) {
@@ -146,7 +146,7 @@ func (l layer) units(units map[string][]byte) error {
 		return nil
 	}
 	var preset strings.Builder
-	preset.WriteString("# Written by bootstrap bake. User-data enables what this server needs;\n# the presets of a first boot must not.\n")
+	preset.WriteString("# Written by bootstrap bake. User-data enables the units that this server needs,\n# so first-boot presets must not enable them.\n")
 	for _, name := range slices.Sorted(maps.Keys(units)) {
 		if err := l.content(path.Join(layout.UnitDir, name), units[name], 0o644); err != nil {
 			return err
@@ -194,7 +194,7 @@ func (l layer) artifacts(dir string) error {
 		return fmt.Errorf("reading the CNI plugins: %w", err)
 	}
 	if missing != nil {
-		return fmt.Errorf("the directory %s lacks %s; put the release binaries there under these names", dir, strings.Join(missing, ", "))
+		return fmt.Errorf("directory %s is missing %s; add the release binaries under these names", dir, strings.Join(missing, ", "))
 	}
 	for _, p := range programs {
 		src := filepath.Join(dir, p.name)
@@ -230,7 +230,7 @@ func (l layer) runc() error {
 			return l.link(own, l.prefix.Runc())
 		}
 	}
-	return fmt.Errorf("runc is missing, both in the directory of --artifacts and as /usr/sbin/runc in the image; add the file runc to the directory, or install the distribution's package runc in the image")
+	return fmt.Errorf("runc not found in the --artifacts directory or at /usr/sbin/runc in the image; add runc to the directory, or install the distribution's runc package in the image")
 }
 
 // note names the files of an artefact directory that no server runs itself,
@@ -238,7 +238,7 @@ func (l layer) runc() error {
 func (l layer) note(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("reading the directory of --artifacts: %w", err)
+		return fmt.Errorf("reading the --artifacts directory: %w", err)
 	}
 	var rest []string
 	for _, e := range entries {
@@ -251,7 +251,7 @@ func (l layer) note(dir string) error {
 		}
 	}
 	if rest != nil {
-		l.report.Notes = append(l.report.Notes, "not installed, because no unit runs them: "+strings.Join(rest, ", "))
+		l.report.Notes = append(l.report.Notes, "not installed, because no unit uses them: "+strings.Join(rest, ", "))
 	}
 	return nil
 }

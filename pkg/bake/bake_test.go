@@ -97,7 +97,7 @@ func TestBakeLaysEverythingOnce(t *testing.T) {
 			"/opt/cni/bin/loopback",
 			"/usr/local/sbin/runc",
 		},
-		Notes: []string{"not installed, because no unit runs them: kube-apiserver"},
+		Notes: []string{"not installed, because no unit uses them: kube-apiserver"},
 	}
 	if diff := cmp.Diff(want, first); diff != "" {
 		t.Errorf("first bake (-want +got):\n%s", diff)
@@ -190,23 +190,23 @@ func TestBakeRefusesIdentity(t *testing.T) {
 		says, remedy        string
 		removable           bool
 	}{
-		{"machine id", "etc/machine-id", "5b0c5b0c5b0c5b0c5b0c5b0c5b0c5b0c\n", "a machine id", "--clean", true},
+		{"machine id", "etc/machine-id", "5b0c5b0c5b0c5b0c5b0c5b0c5b0c5b0c\n", "a machine ID", "--clean", true},
 		{"D-Bus machine id", "var/lib/dbus/machine-id", "5b0c\n", "D-Bus", "--clean", true},
 		{"ssh key", "etc/ssh/ssh_host_ed25519_key", "key", "SSH host key", "--clean", true},
-		{"host name", "etc/hostname", "cp1\n", "host name", "--clean", true},
+		{"host name", "etc/hostname", "cp1\n", "hostname", "--clean", true},
 		{"random seed", "var/lib/systemd/random-seed", "xxxx", "random", "--clean", true},
 		{"dhcp lease", "var/lib/dhcp/dhclient.eth0.leases", "lease {}", "DHCP", "--clean", true},
 		{"cloud-init instance", "var/lib/cloud/instances/i-1/boot-finished", "", "cloud-init", "--clean", true},
 		{"cloud-init link", "var/lib/cloud/instance", "-> /var/lib/cloud/instances/i-1", "cloud-init", "--clean", true},
 		{"udev names", "etc/udev/rules.d/70-persistent-net.rules", "SUBSYSTEM", "MAC", "--clean", true},
-		{"containerd id", "var/lib/containerd/io.containerd.grpc.v1.introspection/uuid", "5b0c", "containerd's own id", "--clean", true},
+		{"containerd id", "var/lib/containerd/io.containerd.grpc.v1.introspection/uuid", "5b0c", "ID that containerd generated", "--clean", true},
 		{"iscsi", "etc/iscsi/initiatorname.iscsi", "# x\nInitiatorName=iqn.1993-08.org.debian:01:1\n", "iSCSI", "distribution", false},
 		{"nvme", "etc/nvme/hostid", "5b0c", "NVMe", "distribution", false},
 		{"vote", "var/lib/muster/elect/state.a", "x", "vote", "never joined", false},
-		{"pki of muster", "var/lib/muster/pki/agent.key", "x", "muster's state", "never joined", false},
+		{"pki of muster", "var/lib/muster/pki/agent.key", "x", "muster server state", "never joined", false},
 		{"kubeconfig", "etc/kubernetes/admin.conf", "x", "credentials", "never joined", false},
 		{"cluster CA", "etc/kubernetes/pki/ca.key", "x", "credentials", "never joined", false},
-		{"kubelet certificate", "var/lib/kubelet/pki/kubelet.crt", "x", "kubelet's", "never joined", false},
+		{"kubelet certificate", "var/lib/kubelet/pki/kubelet.crt", "x", "kubelet certificates", "never joined", false},
 		{"etcd", "var/lib/etcd/member/wal/0.wal", "x", "etcd", "never joined", false},
 	}
 	for _, tt := range tests {
@@ -316,7 +316,7 @@ func TestBakeErrors(t *testing.T) {
 		{"not a root", t.Context(), Options{Root: t.TempDir()}, "check that the image is mounted there"},
 		{"agent is a script", t.Context(), Options{Root: newRoot(t), Agent: filepath.Join(noRunc, "etc/hostname")}, "not a Linux binary"},
 		{"artefacts lack", t.Context(), Options{Root: newRoot(t), Artifacts: lacking}, "lacks kubelet, cni/ with at least one plugin"},
-		{"no runc", t.Context(), Options{Root: noRunc, Artifacts: newArtifacts(t)}, "runc is missing"},
+		{"no runc", t.Context(), Options{Root: noRunc, Artifacts: newArtifacts(t)}, "runc not found"},
 		{"a link leads out", t.Context(), Options{Root: outside, Agent: program(t)}, "escapes"},
 		{"canceled", canceled, Options{Root: newRoot(t), Agent: program(t)}, "canceled"},
 		{"clean the running system", t.Context(), Options{Root: "/", Clean: true}, "running system"},

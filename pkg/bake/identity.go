@@ -33,8 +33,8 @@ type trace struct {
 // Membership is not removable: it may be the last copy of a vote or of a
 // cluster's data, and whoever bakes from such a disk took the wrong one.
 const (
-	remedyMember = "use an image that never joined a cluster or, if that server is gone, remove the path"
-	remedyClean  = "--clean removes it; every server creates its own at its first boot"
+	remedyMember = "use an image that never joined a cluster, or remove the path if that server no longer exists"
+	remedyClean  = "use --clean to remove it; each server creates its own at first boot"
 )
 
 var traces = []trace{
@@ -42,35 +42,35 @@ var traces = []trace{
 		// Empty, and not "uninitialized" as some builders leave it, is what clean
 		// makes: with the latter systemd-firstboot may stop the boot with a question.
 		counts: func(s string) bool { s = strings.TrimSpace(s); return s != "" && s != "uninitialized" },
-		says:   "a machine id: journals, DHCP leases and systemd tell servers apart by it"},
+		says:   "a machine ID: journals, DHCP leases and systemd use it to identify the server"},
 	{globs: []string{"var/lib/dbus/machine-id"}, removable: true, counts: notEmpty,
-		says: "a second copy of a machine id that D-Bus would keep using"},
+		says: "a copy of the machine ID that D-Bus would keep using"},
 	{globs: []string{"etc/ssh/ssh_host_*_key", "etc/ssh/ssh_host_*_key.pub"}, removable: true,
-		says: "an SSH host key: anyone with the image can pose as every server made from it"},
+		says: "an SSH host key: anyone with the image can impersonate every server booted from it"},
 	{globs: []string{"etc/hostname"}, removable: true, counts: namesServer,
-		says: "a host name: nodes of one name overwrite each other"},
+		says: "a hostname: nodes with the same name overwrite each other"},
 	{globs: []string{"var/lib/systemd/random-seed", "var/lib/urandom/random-seed", "var/lib/systemd/credential.secret"}, removable: true, counts: notEmpty,
-		says: "a stored secret of the random generator or of systemd: servers would share it"},
+		says: "a random seed or systemd secret: all servers would share it"},
 	{globs: []string{"var/lib/dhcp/*.leases", "var/lib/dhclient/*.lease*", "var/lib/dhcpcd/*.lease*", "var/lib/NetworkManager/*.lease", "var/lib/NetworkManager/secret_key"}, removable: true, counts: notEmpty,
-		says: "a DHCP lease or its key: servers would ask for the same address"},
+		says: "a DHCP lease or its key: servers would request the same address"},
 	{globs: []string{"var/lib/cloud/instance", "var/lib/cloud/instances/*", "var/lib/cloud/data/instance-id", "var/lib/cloud/data/previous-*", "var/lib/cloud/sem/*"}, removable: true,
-		says: "cloud-init's record of an instance: it would consider the first boot a later one and skip the user-data"},
+		says: "cloud-init instance state: cloud-init would not detect the first boot and would skip the user-data"},
 	{globs: []string{"etc/udev/rules.d/70-persistent-net.rules"}, removable: true, counts: notEmpty,
-		says: "network names bound to the MAC addresses of one server"},
+		says: "interface names bound to one server's MAC addresses"},
 	{globs: []string{"var/lib/containerd/io.containerd.grpc.v1.introspection/uuid"}, removable: true,
-		says: "containerd's own id, which it made when it first ran"},
+		says: "the ID that containerd generated when it first ran"},
 	{globs: []string{"etc/iscsi/initiatorname.iscsi"}, removable: false, counts: func(s string) bool { return hasLine(s, "InitiatorName=") },
-		says: "an iSCSI initiator name: two servers of one name corrupt each other's disks"},
+		says: "an iSCSI initiator name: servers with the same name corrupt each other's disks"},
 	{globs: []string{"etc/nvme/hostid", "etc/nvme/hostnqn"}, removable: false, counts: notEmpty,
-		says: "an NVMe host id: targets take servers of one id for one server"},
+		says: "an NVMe host ID: targets treat servers with the same ID as one host"},
 	{globs: []string{"var/lib/muster/elect/*", "var/lib/muster/journal", "var/lib/muster/pki/*", "var/lib/muster/directory/*", "var/lib/muster/device.json"},
-		says: "muster's state of a server: two servers with one vote can create two clusters"},
+		says: "muster server state: two servers that share a vote can create two clusters"},
 	{globs: []string{"etc/kubernetes/*.conf", "etc/kubernetes/pki/*", "etc/kubernetes/manifests/*"},
-		says: "the Kubernetes credentials or manifests of a node"},
+		says: "a node's Kubernetes credentials or manifests"},
 	{globs: []string{"var/lib/kubelet/pki/*"},
-		says: "the kubelet's certificates: two nodes would have one identity"},
+		says: "kubelet certificates: two nodes would share one identity"},
 	{globs: []string{"var/lib/etcd/member"},
-		says: "the data of an etcd member: a second copy of it breaks the cluster's quorum"},
+		says: "etcd member data: a second copy breaks the cluster's quorum"},
 }
 
 func notEmpty(s string) bool { return strings.TrimSpace(s) != "" }
@@ -97,7 +97,7 @@ func inspect(root *os.Root) ([]Finding, error) {
 		switch {
 		case t.removable:
 		case strings.HasPrefix(name, "etc/iscsi") || strings.HasPrefix(name, "etc/nvme"):
-			remedy = "remove it and let the first boot make one, as the distribution's documentation says"
+			remedy = "remove it so that it is regenerated at first boot; see the distribution's documentation"
 		default:
 			remedy = remedyMember
 		}

@@ -34,10 +34,10 @@ func (l layer) agent(src string) error {
 	}
 	own, err := machineOf(src)
 	if err != nil {
-		return fmt.Errorf("the agent: %w", err)
+		return fmt.Errorf("reading the agent: %w", err)
 	}
 	if its, ok := l.machine(); ok && its != own {
-		return fmt.Errorf("the agent %s is built for %s, but the binaries in the image are for %s; bake with a bootstrap of the root's architecture (--agent FILE)", src, own, its)
+		return fmt.Errorf("the agent %s is built for %s, but the binaries in the image are for %s; use --agent FILE with a bootstrap binary for the image's architecture", src, own, its)
 	}
 	return l.file(src, l.prefix.Agent(), 0o755)
 }
@@ -60,10 +60,10 @@ func machineOf(file string) (elf.Machine, error) {
 func headerMachine(r io.Reader) (elf.Machine, error) {
 	var head [20]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
-		return 0, fmt.Errorf("reading the %d bytes that an ELF file begins with: %w", len(head), err)
+		return 0, fmt.Errorf("reading the first %d bytes of the ELF header: %w", len(head), err)
 	}
 	if string(head[:4]) != elf.ELFMAG {
-		return 0, fmt.Errorf("it begins with %q, an ELF file with %q", head[:4], elf.ELFMAG)
+		return 0, fmt.Errorf("bad magic number %q, expected %q", head[:4], elf.ELFMAG)
 	}
 	switch data := elf.Data(head[elf.EI_DATA]); data {
 	case elf.ELFDATA2LSB:
@@ -71,7 +71,7 @@ func headerMachine(r io.Reader) (elf.Machine, error) {
 	case elf.ELFDATA2MSB:
 		return elf.Machine(binary.BigEndian.Uint16(head[18:])), nil
 	default:
-		return 0, fmt.Errorf("its ELF header gives the byte order as %d, neither 1 (little) nor 2 (big)", data)
+		return 0, fmt.Errorf("invalid byte order %d in the ELF header, expected 1 (little-endian) or 2 (big-endian)", data)
 	}
 }
 

@@ -25,7 +25,7 @@ func (l layer) pinned(root string, fetch Pinned) error {
 	// fetch writes by path, so the directory must be inside of the root whatever links
 	// lead there.
 	if err := l.root.MkdirAll(rel(l.prefix.BakedArtifacts()), 0o755); err != nil {
-		return fmt.Errorf("making room for artifacts: %w", err)
+		return fmt.Errorf("creating the artifact directory: %w", err)
 	}
 	top, err := filepath.EvalSymlinks(root)
 	if err != nil {
@@ -36,7 +36,7 @@ func (l layer) pinned(root string, fetch Pinned) error {
 		return err
 	}
 	if within, err := filepath.Rel(top, dir); err != nil || !filepath.IsLocal(within) {
-		return fmt.Errorf("%s leads to %s, outside of the root; remove that link", l.prefix.BakedArtifacts(), dir)
+		return fmt.Errorf("%s resolves to %s, which is outside the root; remove the link", l.prefix.BakedArtifacts(), dir)
 	}
 	before, err := l.names(l.prefix.BakedArtifacts())
 	if err != nil {
@@ -70,7 +70,7 @@ func (l layer) unpinned(before, sums []string) error {
 			continue // a part that is whole by now
 		}
 		if err := l.root.Remove(rel(path)); err != nil {
-			return fmt.Errorf("removing what is no longer pinned: %w", err)
+			return fmt.Errorf("removing artifacts that are no longer pinned: %w", err)
 		}
 		l.report.Removed = append(l.report.Removed, path)
 	}

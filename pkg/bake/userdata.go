@@ -18,7 +18,7 @@ func checkUserData(dir string, prefix layout.Prefix) error {
 		return nil
 	}
 	if _, err := os.Lstat(filepath.Join(dir, layout.ClusterFile)); err != nil {
-		return fmt.Errorf("the user-data: %w; create the directory with userdata render --format dir --output-dir %s", err, dir)
+		return fmt.Errorf("reading the user-data: %w; create the directory with userdata render --format dir --output-dir %s", err, dir)
 	}
 	if _, err := os.Lstat(filepath.Join(dir, prefix.Fetch())); err != nil {
 		return fmt.Errorf("the user-data does not match the prefix %s: %w; use the same --prefix for bootstrap bake and userdata render", prefix, err)
@@ -79,7 +79,7 @@ func (l layer) userLink(src, dest string) error {
 	case err == nil && old == target:
 		return nil
 	case err == nil || !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("installing %s: something else is there; remove it, it has to be a link to %s", dest, target)
+		return fmt.Errorf("installing %s: the path already exists and is not a link to %s; remove it", dest, target)
 	}
 	return l.link(target, dest)
 }

@@ -82,7 +82,7 @@ func TestBakeUserDataRefuses(t *testing.T) {
 	}
 	other := Options{Root: newRoot(t), UserData: newTree(t)}
 	write(t, other.Root, map[string]string{"etc/systemd/system/multi-user.target.wants/muster.service": "-> /dev/null"})
-	if _, err := Bake(t.Context(), other); err == nil || !strings.Contains(err.Error(), "something else is there") {
+	if _, err := Bake(t.Context(), other); err == nil || !strings.Contains(err.Error(), "already exists and is not a link") {
 		t.Errorf("another link: %v", err)
 	}
 	moved := Options{Root: newRoot(t), Units: someUnits, UserData: newTree(t), Prefix: layout.Opt}

@@ -29,7 +29,7 @@ func Verify(ctx context.Context, dir string, prefix layout.Prefix, pins []cluste
 	l := layer{ctx: ctx, root: root, prefix: cmp.Or(prefix, layout.Local)}
 	for _, part := range []struct{ path, name string }{{l.prefix.Agent(), "the agent"}, {layout.UnitDir + "/muster.service", "the agent's unit"}} {
 		if _, err := root.Stat(rel(part.path)); err != nil {
-			findings = append(findings, Finding{Path: part.path, Says: part.name + " is missing", Remedy: "bake the image, or verify with the --prefix that it has"})
+			findings = append(findings, Finding{Path: part.path, Says: part.name + " is missing", Remedy: "bake the image, or verify with the --prefix that it was baked with"})
 		}
 	}
 	if pins == nil {
@@ -53,7 +53,7 @@ func (l layer) compare(pins []cluster.Pin) (findings []Finding, err error) {
 	for _, p := range pins {
 		want := p.For(arch).SHA256
 		if want == "" {
-			return nil, fmt.Errorf("the image is for %s, for which the lock file does not pin %s; add it to spec.artifacts.architectures, and run userdata lock", arch, p.Name)
+			return nil, fmt.Errorf("the image is for %s, but the lock file does not pin %s for that architecture; add it to spec.artifacts.architectures and run userdata lock", arch, p.Name)
 		}
 		others = slices.DeleteFunc(others, func(name string) bool { return name == want })
 		path := l.prefix.BakedArtifacts() + "/" + want
@@ -66,12 +66,12 @@ func (l layer) compare(pins []cluster.Pin) (findings []Finding, err error) {
 		case err != nil:
 			return nil, fmt.Errorf("reading %s: %w", path, err)
 		case have != want:
-			findings = append(findings, Finding{Path: path, Says: fmt.Sprintf("%s has sha256 %s, the lock file pins %s", p.Name, have, want), Remedy: remedyBake})
+			findings = append(findings, Finding{Path: path, Says: fmt.Sprintf("%s has sha256 %s, but the lock file pins %s", p.Name, have, want), Remedy: remedyBake})
 		}
 	}
 	for _, name := range others {
 		if isArtifact(name) {
-			findings = append(findings, Finding{Path: l.prefix.BakedArtifacts() + "/" + name, Says: "the lock file does not pin it", Remedy: remedyBake})
+			findings = append(findings, Finding{Path: l.prefix.BakedArtifacts() + "/" + name, Says: "not pinned in the lock file", Remedy: remedyBake})
 		}
 	}
 	return findings, nil

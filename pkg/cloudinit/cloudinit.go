@@ -83,7 +83,7 @@ func (s Scrubber) Scrub() ([]string, error) {
 		problems = append(problems, err)
 	}
 	if err := errors.Join(problems...); err != nil {
-		return changed, fmt.Errorf("taking the cluster's secret out of cloud-init's copies of user-data: %w", err)
+		return changed, fmt.Errorf("removing the cluster secret from cloud-init's copies of the user-data: %w", err)
 	}
 	return changed, nil
 }

@@ -153,7 +153,7 @@ func TestUnwritable(t *testing.T) {
 		return os.WriteFile(path, data, perm)
 	}
 	_, err := s.Scrub()
-	if err == nil || !strings.Contains(err.Error(), "taking the cluster's secret out of cloud-init's copies of user-data: write ") || s.read(t)["var/lib/cloud/b"] != masked {
+	if err == nil || !strings.Contains(err.Error(), "removing the cluster secret from cloud-init's copies of the user-data: write ") || s.read(t)["var/lib/cloud/b"] != masked {
 		t.Errorf("%v; %v", err, s.read(t))
 	}
 }

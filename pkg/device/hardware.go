@@ -71,7 +71,7 @@ func HW(source string, h Hardware, metadataID string) (string, error) {
 		return hashID("mac", mac), nil
 	case SourceMetadata:
 		if metadataID == "" {
-			return "", errors.New("no hardware identity from spec.identity.source: metadata: the metadata has no id; set it to auto on all servers")
+			return "", errors.New("no hardware identity from spec.identity.source: metadata: the metadata has no ID; set it to auto on all servers")
 		}
 		return hashID("metadata", metadataID), nil
 	}
@@ -128,7 +128,7 @@ func (d Device) Describes(h Hardware) error {
 	if slices.ContainsFunc(theirs, func(mac string) bool { return slices.Contains(ours, mac) }) {
 		return nil
 	}
-	return fmt.Errorf("the metadata describes another server: %s (%s) has MAC %s, this machine has %s; correct its entry at the provider",
+	return fmt.Errorf("the metadata describes a different server: %s (%s) has MAC %s, but this machine has %s; correct its entry at the provider",
 		d.Hostname, d.ID, strings.Join(theirs, ", "), strings.Join(ours, ", "))
 }
 
@@ -154,7 +154,7 @@ func usableUUID(uuid string) (string, error) {
 func parseUUID(text string) (string, error) {
 	uuid := strings.ToLower(strings.TrimSpace(text))
 	if uuid == "" {
-		return "", errors.New("there is no DMI product UUID")
+		return "", errors.New("no DMI product UUID found")
 	}
 	wellFormed := len(uuid) == 36
 	for i, r := range uuid {
@@ -165,7 +165,7 @@ func parseUUID(text string) (string, error) {
 		}
 	}
 	if !wellFormed {
-		return "", fmt.Errorf("the DMI product UUID is %.40q, which is not a UUID", uuid)
+		return "", fmt.Errorf("the DMI product UUID %.40q is not a valid UUID", uuid)
 	}
 	return uuid, nil
 }
@@ -195,7 +195,7 @@ func swapped(uuid string) string {
 func lowestMAC(macs []string) (string, error) {
 	usable := cleanMACs(macs)
 	if len(usable) == 0 {
-		return "", errors.New("there is no Ethernet link with a permanent MAC address")
+		return "", errors.New("no Ethernet interface has a permanent MAC address")
 	}
 	return usable[0], nil
 }

@@ -31,9 +31,9 @@ func TestHW(t *testing.T) {
 		{name: "zeros", source: SourceAuto, h: Hardware{UUID: "00000000-0000-0000-0000-000000000000", MACs: []string{"0c:c4:7a:15:dc:06"}}, want: byMAC},
 		{name: "ones", source: SourceAuto, h: Hardware{UUID: "FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF", MACs: []string{"0c:c4:7a:15:dc:06"}}, want: byMAC},
 		{name: "prose", source: SourceAuto, h: Hardware{UUID: "To be filled by O.E.M.", MACs: []string{"0c:c4:7a:15:dc:06"}}, want: byMAC},
-		{name: "AMI default, no MAC", source: SourceAuto, h: Hardware{UUID: "03000200-0400-0500-0006-000700080009"}, err: "which many machines share, and there is no Ethernet link"},
-		{name: "only useless MACs", source: SourceMAC, h: Hardware{MACs: []string{"00:00:00:00:00:00", "ff:ff:ff:ff:ff:ff", "x"}}, err: "no Ethernet link with a permanent MAC"},
-		{name: "no metadata id", source: SourceMetadata, h: Hardware{UUID: uuid}, err: "the metadata has no id"},
+		{name: "AMI default, no MAC", source: SourceAuto, h: Hardware{UUID: "03000200-0400-0500-0006-000700080009"}, err: "which many machines share, and no Ethernet interface"},
+		{name: "only useless MACs", source: SourceMAC, h: Hardware{MACs: []string{"00:00:00:00:00:00", "ff:ff:ff:ff:ff:ff", "x"}}, err: "no Ethernet interface has a permanent MAC"},
+		{name: "no metadata id", source: SourceMetadata, h: Hardware{UUID: uuid}, err: "the metadata has no ID"},
 		{name: "unknown", source: "serial", err: `is "serial"; expected auto, mac or metadata`},
 	}
 	for _, tt := range tests {
@@ -74,9 +74,9 @@ func TestUUIDs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared, none := "the DMI product UUID is %s, which many machines share", "the DMI product UUID is %q, which is not a UUID"
+	shared, none := "the DMI product UUID is %s, which many machines share", "the DMI product UUID %q is not a valid UUID"
 	for uuid, says := range map[string]string{
-		"":                                     "there is no DMI product UUID",
+		"":                                     "no DMI product UUID found",
 		"00000000-0000-0000-0000-000000000000": shared,
 		"FFFFFFFF-FFFF-FFFF-FFFF-FFFFFFFFFFFF": shared,
 		"58585858-5858-5858-5858-585858585858": shared,
@@ -110,7 +110,7 @@ func TestUUIDs(t *testing.T) {
 		if got, err := HW(SourceAuto, Hardware{UUID: uuid, MACs: []string{mac}}, ""); got != byMAC || err != nil {
 			t.Errorf("%q with a MAC: %q, %v; want the id of the MAC", uuid, got, err)
 		}
-		want := "no hardware identity: " + says + ", and there is no Ethernet link with a permanent MAC address; set spec.identity.source: metadata"
+		want := "no hardware identity: " + says + ", and no Ethernet interface has a permanent MAC address; set spec.identity.source: metadata"
 		if _, err := HW(SourceAuto, Hardware{UUID: uuid}, ""); err == nil || err.Error() != want {
 			t.Errorf("%q alone:\n got %v\nwant %s", uuid, err, want)
 		}
@@ -145,7 +145,7 @@ func TestKeptHW(t *testing.T) {
 		{name: "a lower card came up late", source: SourceMAC, h: Hardware{MACs: []string{a, b}}, voted: mac(b), want: mac(b)},
 		{name: "the other of two cards was replaced", source: SourceMAC, h: Hardware{MACs: []string{c, b}}, voted: mac(b), want: mac(b)},
 		{name: "its card was replaced", source: SourceMAC, h: Hardware{MACs: []string{b, c}}, voted: mac(a), want: mac(b)},
-		{name: "all cards are gone", source: SourceMAC, h: Hardware{UUID: uuid}, voted: mac(a), err: "no Ethernet link with a permanent MAC"},
+		{name: "all cards are gone", source: SourceMAC, h: Hardware{UUID: uuid}, voted: mac(a), err: "no Ethernet interface has a permanent MAC"},
 		{name: "cards mean nothing beside a UUID", source: SourceAuto, h: Hardware{UUID: uuid, MACs: []string{c}}, voted: hashID("uuid", uuid), want: hashID("uuid", uuid)},
 		{name: "the UUID in the other byte order", source: SourceAuto, h: Hardware{UUID: flipped, MACs: []string{a}}, voted: hashID("uuid", uuid), want: hashID("uuid", uuid)},
 		{name: "firmware got a UUID", source: SourceAuto, h: Hardware{UUID: uuid, MACs: []string{a}}, voted: mac(a), want: mac(a)},
@@ -175,7 +175,7 @@ func TestSameHardware(t *testing.T) {
 		{"clone on a board with the same UUID", "a", "a", []string{"02:00:00:00:00:01"}, []string{"02:00:00:00:00:09"}, false},
 		{"no MAC known then", "a", "a", nil, []string{"02:00:00:00:00:01"}, true},
 		{"no MAC known now", "a", "a", []string{"02:00:00:00:00:01"}, nil, true},
-		{"no id", "", "", nil, nil, false},
+		{"no ID", "", "", nil, nil, false},
 	}
 	for _, tt := range tests {
 		if got := SameHardware(tt.before, Hardware{MACs: tt.macs}, tt.id, Hardware{MACs: tt.now}); got != tt.want {
@@ -186,7 +186,7 @@ func TestSameHardware(t *testing.T) {
 
 func TestDescribes(t *testing.T) {
 	d := Device{ID: "i1", Hostname: "cp1", MACs: []string{"02:00:00:00:00:01"}}
-	if err := d.Describes(Hardware{MACs: []string{"02:00:00:00:00:02"}}); err == nil || !strings.Contains(err.Error(), "describes another server: cp1 (i1)") {
+	if err := d.Describes(Hardware{MACs: []string{"02:00:00:00:00:02"}}); err == nil || !strings.Contains(err.Error(), "describes a different server: cp1 (i1)") {
 		t.Errorf("a former owner's document: %v", err)
 	}
 	for _, h := range []Hardware{{}, {MACs: []string{"02-00-00-00-00-01"}}} {
@@ -205,8 +205,8 @@ func TestNodeName(t *testing.T) {
 		}
 	}
 	for hostname, want := range map[string]string{
-		"": "is empty", "localhost": "names every server", "localhost.localdomain": "names every server",
-		"cp_1": `'_' is none of a-z`, "-cp": "starts or ends with a hyphen", "cp..x": "empty part",
+		"": "is empty", "localhost": "is not unique", "localhost.localdomain": "is not unique",
+		"cp_1": `invalid character '_': only a-z`, "-cp": "starts or ends with a hyphen", "cp..x": "labels must not be empty",
 		strings.Repeat("a", 64): "at most 63",
 	} {
 		if got, err := NodeName(hostname); err == nil || !strings.Contains(err.Error(), want) {

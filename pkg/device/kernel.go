@@ -53,11 +53,11 @@ func (d Device) complete(links []Link, elastic []netip.Prefix, written bool) (De
 		return d, nil, err
 	}
 	if c.late(told, places, absent) {
-		return d, nil, fmt.Errorf("the metadata names the private address %s, but %s: the network service has not set it yet, or the metadata is wrong",
+		return d, nil, fmt.Errorf("the metadata lists the private address %s, but %s: the network service has not configured it yet, or the metadata is wrong",
 			joined(absent), c.holds())
 	}
 	for _, a := range absent {
-		c.note("%s is on no interface here, ignored", a.Prefix.Addr())
+		c.note("%s is not on any local interface, ignored", a.Prefix.Addr())
 	}
 	d.Addresses = c.settled(places, written)
 	return d, c.notes, c.checkBonds(d.Bonds)
@@ -100,7 +100,7 @@ func (c *completion) find(told []Address) (places []place, absent []Address, err
 			}
 			places = append(places, l.place(checked))
 		case a.Public: // one-to-one NAT is a platform's business
-			c.note("%s is on no interface here", a.Prefix.Addr())
+			c.note("%s is not on any local interface", a.Prefix.Addr())
 			places = append(places, place{Address: a})
 		default:
 			absent = append(absent, a)
@@ -143,11 +143,11 @@ func (c *completion) checkBonds(bonds [][]string) error {
 			switch {
 			case !slices.Contains(macs, l.MAC) || !l.Own || l.isMaster(c.links):
 			case l.Bond == "":
-				c.note("%s (%s) is not in a bond here, but in the metadata it is", l.Name, l.MAC)
+				c.note("%s (%s) is bonded in the metadata, but not on this machine", l.Name, l.MAC)
 			case first == nil:
 				first = l
 			case first.Bond != l.Bond:
-				return fmt.Errorf("the metadata has %s and %s in one bond, but %s is in %s and %s in %s: correct the metadata or the network configuration", first.MAC, l.MAC, first.Name, first.Bond, l.Name, l.Bond)
+				return fmt.Errorf("the metadata has %s and %s in the same bond, but %s is in %s and %s is in %s: correct the metadata or the network configuration", first.MAC, l.MAC, first.Name, first.Bond, l.Name, l.Bond)
 			}
 		}
 	}
@@ -178,10 +178,10 @@ func (c *completion) check(a Address, l Link) (Address, error) {
 	switch {
 	case there == a.Prefix || there.IsSingleIP(): // a /32 is how DHCP of some clouds sets what is in a network
 	case a.Prefix.IsSingleIP():
-		c.note("length of %s: /%d from %s", addr, there.Bits(), l.Name)
+		c.note("prefix length of %s: /%d from %s", addr, there.Bits(), l.Name)
 		a.Prefix = there
 	default:
-		return a, fmt.Errorf("the metadata gives %s the length /%d, but %s has it with /%d: correct the metadata or the network configuration", addr, a.Prefix.Bits(), l.Name, there.Bits())
+		return a, fmt.Errorf("the metadata lists %s with prefix length /%d, but %s has /%d: correct the metadata or the network configuration", addr, a.Prefix.Bits(), l.Name, there.Bits())
 	}
 	hop := l.hop(a.Prefix)
 	switch {
@@ -190,7 +190,7 @@ func (c *completion) check(a Address, l Link) (Address, error) {
 		a.Gateway = hop
 	case a.Gateway.IsValid() && !l.leadsBy(a.Gateway):
 		if other := l.defaultIn(a.Prefix); other.IsValid() {
-			return a, fmt.Errorf("the metadata gives %s the gateway %s, but the default route of %s leads by %s: correct the metadata or the network configuration", a.Prefix, a.Gateway, l.Name, other)
+			return a, fmt.Errorf("the metadata lists %s with gateway %s, but the default route on %s is via %s: correct the metadata or the network configuration", a.Prefix, a.Gateway, l.Name, other)
 		}
 	}
 	return a, nil

@@ -85,16 +85,16 @@ func TestComplete(t *testing.T) {
 		{name: "side networks told alone", told: []Address{told("10.50.0.9/24", "", false)}, links: []Link{port("eth0", "10.0.0.9/24", "default=10.0.0.1"), port("eth1", "10.50.0.9/24")},
 			want: []string{"10.0.0.9/24 via 10.0.0.1", "10.50.0.9/24 via invalid IP"}},
 		{name: "the link with the default route is not up", told: []Address{told("10.0.0.9/24", "10.0.0.1", false), told("10.50.0.9/24", "", false)}, links: []Link{port("eth0", ""), port("eth1", "10.50.0.9/24")},
-			err: "the metadata names the private address 10.0.0.9/24, but this machine has 10.50.0.9/24 on eth1"},
+			err: "the metadata lists the private address 10.0.0.9/24, but this machine has 10.50.0.9/24 on eth1"},
 		{name: "the public router is not the private one's", links: []Link{port("bond0", "147.75.78.41/31 10.66.142.17/32", "default=147.75.78.40")},
 			want: []string{"147.75.78.41/31 via 147.75.78.40 public", "10.66.142.17/32 via invalid IP"}},
 		{name: "an Elastic IP is not its own", links: []Link{port("eth0", "10.0.0.9/24 10.200.0.1/32")}, want: []string{"10.0.0.9/24 via invalid IP"}},
 		{name: "other length", told: []Address{told("10.0.0.9/31", "10.0.0.8", false)}, links: []Link{port("bond0", "10.0.0.9/24")},
-			err: "the metadata gives 10.0.0.9 the length /31, but bond0 has it with /24"},
+			err: "the metadata lists 10.0.0.9 with prefix length /31, but bond0 has /24"},
 		{name: "other gateway", told: []Address{told("10.0.0.9/24", "10.0.0.1", false)}, links: []Link{port("bond0", "10.0.0.9/24", "default=10.0.0.254")},
-			err: "the metadata gives 10.0.0.9/24 the gateway 10.0.0.1, but the default route of bond0 leads by 10.0.0.254"},
+			err: "the metadata lists 10.0.0.9/24 with gateway 10.0.0.1, but the default route on bond0 is via 10.0.0.254"},
 		{name: "other address", told: []Address{told("10.0.0.9/24", "", false)}, links: []Link{port("bond0", "10.0.0.7/24"), pods},
-			err: "the metadata names the private address 10.0.0.9/24, but this machine has 10.0.0.7/24 on bond0"},
+			err: "the metadata lists the private address 10.0.0.9/24, but this machine has 10.0.0.7/24 on bond0"},
 		{name: "no address yet", told: []Address{told("10.0.0.9/24", "", false)}, links: []Link{port("bond0", "")},
 			err: "but this machine has none"},
 	}
@@ -144,8 +144,8 @@ func TestBonds(t *testing.T) {
 	}{
 		{"as told", []Link{bond0, vlan, member("eno1", a, "bond0"), member("eno2", b, "bond0")}, "", ""},
 		{"two bonds", []Link{bond0, member("bond1", b, ""), member("eno1", a, "bond0"), member("eno2", b, "bond1")}, "",
-			"the metadata has " + a + " and " + b + " in one bond, but eno1 is in bond0 and eno2 in bond1"},
-		{"one taken out", []Link{bond0, member("eno1", a, "bond0"), member("eno2", b, "")}, "eno2 (" + b + ") is not in a bond here, but in the metadata it is", ""},
+			"the metadata has " + a + " and " + b + " in the same bond, but eno1 is in bond0 and eno2 is in bond1"},
+		{"one taken out", []Link{bond0, member("eno1", a, "bond0"), member("eno2", b, "")}, "eno2 (" + b + ") is bonded in the metadata, but not on this machine", ""},
 		{"other ports", []Link{member("eno9", "68:05:ca:00:00:0c", "")}, "", ""},
 	} {
 		_, notes, err := told.Complete(tt.links, nil)

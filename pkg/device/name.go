@@ -14,7 +14,7 @@ import (
 func NodeName(hostname string) (string, error) {
 	node := strings.ToLower(strings.TrimSuffix(strings.TrimSpace(hostname), "."))
 	if node == "" {
-		return "", errors.New("the hostname is empty; give the server one, it becomes its node name")
+		return "", errors.New("the hostname is empty; set one, because it is used as the node name")
 	}
 	if err := name.CheckNode(node); err != nil {
 		return "", fmt.Errorf("hostname %q %w", hostname, err)

@@ -159,7 +159,7 @@ func (s *Search) pauseReason(p Pace) string {
 	// A member that comes back after a reboot knows that the cluster has formed, and
 	// sees nobody yet.
 	if s.settled() && len(inSight) > 1 && !p.Always {
-		return "the cluster has formed, and other servers are visible"
+		return "the cluster has formed, and other servers are reachable"
 	}
 	if !p.First {
 		return ""
@@ -169,7 +169,7 @@ func (s *Search) pauseReason(p Pace) string {
 		first = min(first, inst)
 	}
 	if first != s.inst {
-		return fmt.Sprintf("the first of the visible servers, instance %s, asks for all of them", first)
+		return fmt.Sprintf("instance %s is querying on behalf of all reachable servers", first)
 	}
 	return ""
 }

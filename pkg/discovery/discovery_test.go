@@ -183,7 +183,7 @@ func TestRest(t *testing.T) {
 		if way.done.Load() != rested {
 			t.Errorf("%d attempts while it should rest", way.done.Load()-rested)
 		}
-		if w := s.Report().Ways[0]; w.Resting != "the cluster has formed, and other servers are visible" {
+		if w := s.Report().Ways[0]; w.Resting != "the cluster has formed, and other servers are reachable" {
 			t.Errorf("it says %q", w.Resting)
 		}
 		if len(s.Seeds()) != 1 {
@@ -213,7 +213,7 @@ func TestFirstAsksForAll(t *testing.T) {
 		if way.done.Load() != before {
 			t.Errorf("another server is first, and this one asked %d times", way.done.Load()-before)
 		}
-		if w := s.Report().Ways[0]; w.Resting != "the first of the visible servers, instance a, asks for all of them" {
+		if w := s.Report().Ways[0]; w.Resting != "instance a is querying on behalf of all reachable servers" {
 			t.Errorf("it says %q", w.Resting)
 		}
 	})

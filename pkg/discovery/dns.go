@@ -59,7 +59,7 @@ func (d DNS) Find(ctx context.Context, found func(netip.Addr)) error {
 		}
 	}
 	if seen > 0 && kept == 0 {
-		errs = append(errs, fmt.Errorf("%s has %d addresses, but none of the same family as this server's private address %s", d.Host, seen, d.Self))
+		errs = append(errs, fmt.Errorf("%s has %d addresses, but none in the same family as this server's private address %s", d.Host, seen, d.Self))
 	}
 	return errors.Join(errs...)
 }
@@ -75,9 +75,9 @@ func explainDNS(host string, err error) error {
 	case !errors.As(err, &failed):
 		return fmt.Errorf("looking up %s: %w", host, err)
 	case failed.IsNotFound:
-		return fmt.Errorf("%s does not exist, according to the resolver %s: create the record, or correct spec.discovery", host, failed.Server)
+		return fmt.Errorf("%s does not exist according to resolver %s: create the record, or correct spec.discovery", host, failed.Server)
 	case failed.IsTimeout:
-		return fmt.Errorf("the resolver %s does not answer for %s: name a resolver that this server can reach in /etc/resolv.conf", failed.Server, host)
+		return fmt.Errorf("resolver %s did not respond to a query for %s: configure a reachable resolver in /etc/resolv.conf", failed.Server, host)
 	}
-	return fmt.Errorf("the resolver %s fails on %s: %s", failed.Server, host, failed.Err)
+	return fmt.Errorf("resolver %s failed to resolve %s: %s", failed.Server, host, failed.Err)
 }

@@ -76,11 +76,11 @@ func TestDNS(t *testing.T) {
 		"addresses":       {"k8s.example.net", "10.99.14.9", addrs("10.99.14.9", "10.99.14.11"), ""},
 		"IPv6":            {"k8s.example.net.", "fd00::1", addrs("fd00::9"), ""},
 		"SRV":             {"_muster._udp.example.net", "10.99.14.9", addrs("10.99.14.9", "10.99.14.11"), ""},
-		"half of a SRV":   {"_half._udp.example.net", "10.99.14.9", addrs("10.99.14.9"), "gone.example.net does not exist, according to the resolver"},
-		"no name":         {"nobody.example.net", "10.99.14.9", nil, "nobody.example.net does not exist, according to the resolver"},
-		"no SRV":          {"_nobody._udp.example.net", "10.99.14.9", nil, "_nobody._udp.example.net does not exist, according to the resolver"},
-		"other family":    {"six.example.net", "10.99.14.9", nil, "six.example.net has 1 addresses, but none of the same family as this server's private address 10.99.14.9"},
-		"a broken server": {"broken.example.net", "10.99.14.9", nil, "fails on broken.example.net: server misbehaving"},
+		"half of a SRV":   {"_half._udp.example.net", "10.99.14.9", addrs("10.99.14.9"), "gone.example.net does not exist according to resolver"},
+		"no name":         {"nobody.example.net", "10.99.14.9", nil, "nobody.example.net does not exist according to resolver"},
+		"no SRV":          {"_nobody._udp.example.net", "10.99.14.9", nil, "_nobody._udp.example.net does not exist according to resolver"},
+		"other family":    {"six.example.net", "10.99.14.9", nil, "six.example.net has 1 addresses, but none in the same family as this server's private address 10.99.14.9"},
+		"a broken server": {"broken.example.net", "10.99.14.9", nil, "failed to resolve broken.example.net: server misbehaving"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var found []netip.Addr
@@ -110,7 +110,7 @@ func TestDNSSilent(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	err = DNS{Host: "k8s.example.net", Self: at("10.0.0.1"), Resolver: r}.Find(ctx, func(netip.Addr) { t.Error("found an address") })
-	if err == nil || !strings.Contains(err.Error(), "does not answer for k8s.example.net: name a resolver that this server can reach in /etc/resolv.conf") {
+	if err == nil || !strings.Contains(err.Error(), "did not respond to a query for k8s.example.net: configure a reachable resolver in /etc/resolv.conf") {
 		t.Errorf("it says %v", err)
 	}
 }

@@ -37,18 +37,18 @@ func (e Endpoint) Find(ctx context.Context, found func(netip.Addr)) error {
 	conn, err := dialer.DialContext(ctx, "tcp", e.Address)
 	if err != nil {
 		if errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("the endpoint %s does not answer: no control plane announces it yet, or no route leads there", e.Address)
+			return fmt.Errorf("the endpoint %s is not responding: no control plane is announcing it yet, or there is no route to it", e.Address)
 		}
-		return fmt.Errorf("the endpoint %s: %w", e.Address, err)
+		return fmt.Errorf("connecting to the endpoint %s: %w", e.Address, err)
 	}
 	defer conn.Close()
 	secure, ok := conn.(*tls.Conn)
 	if !ok || len(secure.ConnectionState().PeerCertificates) == 0 {
-		return fmt.Errorf("the endpoint %s shows no certificate, so something other than an API server answers there, such as a balancer that ends TLS; use another way in spec.discovery", e.Address)
+		return fmt.Errorf("the endpoint %s presented no certificate, so it is not an API server (it may be a load balancer that terminates TLS); use another method in spec.discovery", e.Address)
 	}
 	named := e.servers(secure.ConnectionState().PeerCertificates[0].IPAddresses)
 	if len(named) == 0 {
-		return fmt.Errorf("the certificate at the endpoint %s has no private address of a control plane; it may not be an API server made by kubeadm", e.Address)
+		return fmt.Errorf("the certificate of the endpoint %s contains no private control plane address; it may not be a kubeadm API server", e.Address)
 	}
 	for _, a := range named {
 		found(a)

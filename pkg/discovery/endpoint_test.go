@@ -61,7 +61,7 @@ func TestEndpoint(t *testing.T) {
 	if found, err := find(kubeadm, "fd00::30"); err != nil || !slices.Equal(found, addrs("fd00::9")) {
 		t.Errorf("IPv6: found %v, %v", found, err)
 	}
-	if _, err := find(apiServer(t, "10.96.0.1"), "10.99.14.30"); err == nil || !strings.Contains(err.Error(), "has no private address of a control plane") {
+	if _, err := find(apiServer(t, "10.96.0.1"), "10.99.14.30"); err == nil || !strings.Contains(err.Error(), "contains no private control plane address") {
 		t.Errorf("another server: %v", err)
 	}
 	if _, err := find("127.0.0.1:1", "10.99.14.30"); err == nil || !strings.Contains(err.Error(), "the endpoint 127.0.0.1:1: ") {

@@ -49,13 +49,13 @@ func (m Multicast) Find(ctx context.Context, found func(netip.Addr)) error {
 	}
 	conn, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(m.Self, 0)))
 	if err != nil {
-		return fmt.Errorf("asking by multicast on %s: %w", link.Name, err)
+		return fmt.Errorf("sending a multicast query on %s: %w", link.Name, err)
 	}
 	defer func() { _ = conn.Close() }() // nothing is left to send
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 	defer stop()
 	if err := m.question(conn, link); err != nil {
-		return fmt.Errorf("asking by multicast on %s: %w", link.Name, err)
+		return fmt.Errorf("sending a multicast query on %s: %w", link.Name, err)
 	}
 	buffer := make([]byte, maxAnswer)
 	for {
@@ -63,7 +63,7 @@ func (m Multicast) Find(ctx context.Context, found func(netip.Addr)) error {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("listening for answers on %s: %w", link.Name, err)
+			return fmt.Errorf("listening for responses on %s: %w", link.Name, err)
 		}
 		for _, a := range ofFamily(m.Self, m.read(buffer[:n])) {
 			found(a)
@@ -139,7 +139,7 @@ func (m Multicast) Answer(ctx context.Context) error {
 	quiet := log.New(io.Discard, "", 0) // it logs whatever else is on the link
 	zone, err := mdns.NewMDNSService(m.Inst, mdnsService, "local.", m.Inst+".local.", int(m.Port), []net.IP{m.Self.AsSlice()}, []string{m.Label})
 	if err != nil {
-		return fmt.Errorf("answering by multicast: %w", err)
+		return fmt.Errorf("responding to multicast queries: %w", err)
 	}
 	server, err := mdns.NewServer(&mdns.Config{Zone: zone, Iface: link, Logger: quiet})
 	if err != nil {
@@ -153,7 +153,7 @@ func (m Multicast) Answer(ctx context.Context) error {
 func linkOf(a netip.Addr) (*net.Interface, error) {
 	links, err := net.Interfaces()
 	if err != nil {
-		return nil, fmt.Errorf("reading the links: %w", err)
+		return nil, fmt.Errorf("listing network interfaces: %w", err)
 	}
 	for _, l := range links {
 		addrs, err := l.Addrs()
@@ -163,11 +163,11 @@ func linkOf(a netip.Addr) (*net.Interface, error) {
 		for _, have := range addrs {
 			if p, err := netip.ParsePrefix(have.String()); err == nil && p.Addr() == a {
 				if l.Flags&net.FlagMulticast == 0 {
-					return nil, fmt.Errorf("the link %s of %s does not support multicast; use another way in spec.discovery", l.Name, a)
+					return nil, fmt.Errorf("interface %s (%s) does not support multicast; use another method in spec.discovery", l.Name, a)
 				}
 				return &l, nil
 			}
 		}
 	}
-	return nil, errors.New("no link has the private address " + a.String() + "; use another way in spec.discovery")
+	return nil, errors.New("no interface has the private address " + a.String() + "; use another method in spec.discovery")
 }

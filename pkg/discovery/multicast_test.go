@@ -119,7 +119,7 @@ func TestMulticast(t *testing.T) {
 			}
 		})
 	}
-	if err := (Multicast{Self: at("10.0.0.1")}).Find(t.Context(), nil); err == nil || err.Error() != "no link has the private address 10.0.0.1; use another way in spec.discovery" {
+	if err := (Multicast{Self: at("10.0.0.1")}).Find(t.Context(), nil); err == nil || err.Error() != "no interface has the private address 10.0.0.1; use another method in spec.discovery" {
 		t.Errorf("without a link: %v", err)
 	}
 }

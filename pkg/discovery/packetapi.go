@@ -46,7 +46,7 @@ func (p PacketAPI) Find(ctx context.Context, found func(netip.Addr)) error {
 	fits := 0
 	for page, last := 1, 1; page <= last; page++ {
 		if page > mostPages {
-			return fmt.Errorf("the list of devices at %s has more than %d pages: narrow it with tag and metro", p.host(), mostPages)
+			return fmt.Errorf("the device list at %s has more than %d pages: narrow it with tag and metro", p.host(), mostPages)
 		}
 		body, err := p.page(ctx, page)
 		if err != nil {
@@ -54,7 +54,7 @@ func (p PacketAPI) Find(ctx context.Context, found func(netip.Addr)) error {
 		}
 		devices, pages, err := parseDevices(body)
 		if err != nil {
-			return fmt.Errorf("page %d of the list of devices at %s: %w", page, p.host(), err)
+			return fmt.Errorf("page %d of the device list at %s: %w", page, p.host(), err)
 		}
 		last = pages
 		for _, d := range devices {
@@ -67,7 +67,7 @@ func (p PacketAPI) Find(ctx context.Context, found func(netip.Addr)) error {
 		}
 	}
 	if fits == 0 {
-		return fmt.Errorf("the API at %s lists no matching device: check project, tag and metro, and whether the token may read the project", p.host())
+		return fmt.Errorf("the API at %s returned no matching devices: check project, tag and metro, and that the token can read the project", p.host())
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func (p PacketAPI) page(ctx context.Context, page int) ([]byte, error) {
 	at := strings.TrimRight(p.API.URL, "/") + "/projects/" + url.PathEscape(p.API.Project) + "/devices?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
-		return nil, fmt.Errorf("asking the API at %s: %w", p.host(), err)
+		return nil, fmt.Errorf("querying the API at %s: %w", p.host(), err)
 	}
 	request.Header.Set("X-Auth-Token", p.Token.Reveal())
 	request.Header.Set("Accept", "application/json")
@@ -103,7 +103,7 @@ func (p PacketAPI) page(ctx context.Context, page int) ([]byte, error) {
 		if errors.As(err, &told) {
 			err = told.Err
 		}
-		return nil, fmt.Errorf("asking the API at %s: %w", p.host(), err)
+		return nil, fmt.Errorf("querying the API at %s: %w", p.host(), err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
@@ -114,25 +114,25 @@ func (p PacketAPI) page(ctx context.Context, page int) ([]byte, error) {
 		return nil, fmt.Errorf("reading from the API at %s: %w", p.host(), err)
 	}
 	if len(body) > mostPageBytes {
-		return nil, fmt.Errorf("page %d of the API at %s is larger than %d bytes", page, p.host(), mostPageBytes)
+		return nil, fmt.Errorf("page %d from the API at %s is larger than %d bytes", page, p.host(), mostPageBytes)
 	}
 	return body, nil
 }
 
 // refused says what a status means here. What the body says may be anything.
 func (p PacketAPI) refused(r *http.Response) error {
-	hint := "it is asked again"
+	hint := "will retry"
 	switch {
 	case r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden:
-		hint = "the token is wrong, or must not read the project: render the user-data again with another token"
+		hint = "the token is invalid or cannot read the project: render the user-data again with another token"
 	case r.StatusCode == http.StatusNotFound:
-		hint = "check that url in packetAPI is the base URL of the API, and project the project's ID"
+		hint = "check that packetAPI.url is the API's base URL and that packetAPI.project is the project ID"
 	case r.StatusCode == http.StatusTooManyRequests:
-		hint = "too many requests; it is asked again in a minute"
+		hint = "too many requests; retrying in a minute"
 	case r.StatusCode >= 300 && r.StatusCode < 400:
-		hint = "a redirection, which is not followed, so that the token goes nowhere else: correct packetAPI url"
+		hint = "redirects are not followed, to avoid leaking the token: correct packetAPI.url"
 	}
-	return fmt.Errorf("the API at %s answers %s; %s", p.host(), r.Status, hint)
+	return fmt.Errorf("the API at %s returned %s; %s", p.host(), r.Status, hint)
 }
 
 // apiDevice is what discovery needs of one element of the list.
@@ -172,10 +172,10 @@ func parseDevices(body []byte) ([]apiDevice, int, error) {
 		} `json:"meta"`
 	}
 	if err := json.Unmarshal(body, &page); err != nil {
-		return nil, 0, fmt.Errorf("is not the expected JSON: %w", err)
+		return nil, 0, fmt.Errorf("invalid JSON: %w", err)
 	}
 	if page.Devices == nil {
-		return nil, 0, errors.New("has no devices: check that url in packetAPI is the base URL of the API")
+		return nil, 0, errors.New("no devices field: check that packetAPI.url is the API's base URL")
 	}
 	out := make([]apiDevice, 0, len(*page.Devices))
 	for i, d := range *page.Devices {

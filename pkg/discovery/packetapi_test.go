@@ -104,13 +104,13 @@ func TestPacketAPIFails(t *testing.T) {
 		token cluster.Secret
 		want  string
 	}{
-		"wrong token":   {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p1"}, "hunter3", "answers 401 Unauthorized; the token is wrong, or must not read the project"},
-		"wrong project": {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p2"}, "hunter2", "answers 404 Not Found; check that url in packetAPI is the base"},
-		"no device":     {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p1", Tag: "x"}, "hunter2", "lists no matching device"},
-		"redirection":   {cluster.PacketAPI{URL: answer(302, other.URL, ""), Project: "p1"}, "hunter2", "a redirection, which is not followed"},
+		"wrong token":   {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p1"}, "hunter3", "returned 401 Unauthorized; the token is invalid or cannot read the project"},
+		"wrong project": {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p2"}, "hunter2", "returned 404 Not Found; check that packetAPI.url is the API's base"},
+		"no device":     {cluster.PacketAPI{URL: server.URL + "/metal/v1", Project: "p1", Tag: "x"}, "hunter2", "returned no matching devices"},
+		"redirection":   {cluster.PacketAPI{URL: answer(302, other.URL, ""), Project: "p1"}, "hunter2", "redirects are not followed"},
 		"too many":      {cluster.PacketAPI{URL: answer(429, "", ""), Project: "p1"}, "hunter2", "too many requests"},
-		"HTML":          {cluster.PacketAPI{URL: answer(200, "", "<html>"), Project: "p1"}, "hunter2", "is not the expected JSON"},
-		"no list":       {cluster.PacketAPI{URL: answer(200, "", "{}"), Project: "p1"}, "hunter2", "has no devices"},
+		"HTML":          {cluster.PacketAPI{URL: answer(200, "", "<html>"), Project: "p1"}, "hunter2", "invalid JSON"},
+		"no list":       {cluster.PacketAPI{URL: answer(200, "", "{}"), Project: "p1"}, "hunter2", "no devices field"},
 		"bad address":   {cluster.PacketAPI{URL: answer(200, "", `{"devices":[{"ip_addresses":[{"address":"10.0.0.1/31"}]}]}`), Project: "p1"}, "hunter2", `devices[0].ip_addresses[0].address "10.0.0.1/31" is not an IP address`},
 		"endless pages": {cluster.PacketAPI{URL: answer(200, "", `{"devices":[],"meta":{"last_page":100000}}`), Project: "p1"}, "hunter2", "more than 100 pages"},
 		"endless page":  {cluster.PacketAPI{URL: answer(200, "", strings.Repeat(" ", mostPageBytes+1)), Project: "p1"}, "hunter2", "is larger than 8388608 bytes"},

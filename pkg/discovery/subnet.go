@@ -82,7 +82,7 @@ func (s Subnet) blocks() ([]netip.Prefix, error) {
 	if s.Range != cluster.SubnetPrivate {
 		p, err := netip.ParsePrefix(s.Range)
 		if err != nil {
-			return nil, fmt.Errorf("spec.discovery: subnet %q is not a range: %w", s.Range, err)
+			return nil, fmt.Errorf("spec.discovery: subnet %q is not a valid CIDR: %w", s.Range, err)
 		}
 		return within([]netip.Prefix{p})
 	}
@@ -117,7 +117,7 @@ func PrivateBlocks(d device.Device, links []netip.Prefix, self netip.Addr) ([]ne
 		}
 	}
 	if len(blocks) == 0 {
-		return nil, errors.New("the private addresses share a subnet only with their routers, and the platform names no larger one: write subnet: RANGE, the range of the servers' private addresses, such as 10.99.14.0/24")
+		return nil, errors.New("the private addresses share a subnet only with their routers, and the platform reports no larger one: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24")
 	}
 	return within(blocks)
 }
@@ -142,7 +142,7 @@ func within(blocks []netip.Prefix) ([]netip.Prefix, error) {
 		for _, b := range out {
 			names = append(names, b.String())
 		}
-		return nil, fmt.Errorf("%s has more than %d addresses: write subnet: RANGE, the part of it where the servers are, such as 10.99.14.0/24", strings.Join(names, " and "), maxAddresses)
+		return nil, fmt.Errorf("%s has more than %d addresses: set subnet to a smaller range that contains the servers, such as 10.99.14.0/24", strings.Join(names, " and "), maxAddresses)
 	}
 	return out, nil
 }

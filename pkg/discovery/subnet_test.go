@@ -45,14 +45,14 @@ func TestPrivateBlocks(t *testing.T) {
 		"other family":        {[]device.Address{private("10.99.14.9/31", "10.99.14.0/25"), private("fd00::9/64", "")}, nil, "10.99.14.9", prefixes("10.99.14.0/25"), ""},
 		"IPv6 of use":         {[]device.Address{private("fd00::9/127", "fd00::/120")}, nil, "fd00::9", prefixes("fd00::/120"), ""},
 		"alone with its router": {[]device.Address{private("10.99.14.9/31", "")}, prefixes("10.99.14.9/31"), "10.99.14.9", nil,
-			"the private addresses share a subnet only with their routers, and the platform names no larger one: write subnet: RANGE, the range of the servers' private addresses, such as 10.99.14.0/24"},
+			"the private addresses share a subnet only with their routers, and the platform reports no larger one: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24"},
 		"exactly as many": {[]device.Address{private("10.99.14.9/31", "10.99.0.0/20")}, nil, "10.99.14.9", prefixes("10.99.0.0/20"), ""},
 		"too many together": {[]device.Address{private("10.99.14.9/31", "10.99.0.0/20"), private("192.168.7.3/30", "")}, nil, "10.99.14.9", nil,
-			"10.99.0.0/20 and 192.168.7.0/30 has more than 4096 addresses: write subnet: RANGE, the part of it where the servers are, such as 10.99.14.0/24"},
+			"10.99.0.0/20 and 192.168.7.0/30 has more than 4096 addresses: set subnet to a smaller range that contains the servers, such as 10.99.14.0/24"},
 		"a /8": {[]device.Address{private("10.99.14.9/8", "")}, nil, "10.99.14.9", nil,
-			"10.0.0.0/8 has more than 4096 addresses: write subnet: RANGE, the part of it where the servers are, such as 10.99.14.0/24"},
+			"10.0.0.0/8 has more than 4096 addresses: set subnet to a smaller range that contains the servers, such as 10.99.14.0/24"},
 		"a /64": {[]device.Address{private("fd00::9/64", "")}, nil, "fd00::9", nil,
-			"fd00::/64 has more than 4096 addresses: write subnet: RANGE, the part of it where the servers are, such as 10.99.14.0/24"},
+			"fd00::/64 has more than 4096 addresses: set subnet to a smaller range that contains the servers, such as 10.99.14.0/24"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := PrivateBlocks(device.Device{Addresses: row.addresses}, row.links, at(row.self))

@@ -49,12 +49,12 @@ func Copy(byLabel, to string) ([]string, error) {
 		labels = append(labels, e.Name())
 		got, err := copyDisk(filepath.Join(byLabel, e.Name()), to, names)
 		if err != nil {
-			return copied, fmt.Errorf("the disk labelled %s: %w", e.Name(), err)
+			return copied, fmt.Errorf("reading the disk labelled %s: %w", e.Name(), err)
 		}
 		copied = append(copied, got...)
 	}
 	if len(labels) == 0 {
-		return nil, fmt.Errorf("no disk is labelled config-2 or CIDATA: %s has none of them (udev makes it; lsblk -o +LABEL shows labels)", byLabel)
+		return nil, fmt.Errorf("no disk labelled config-2 or CIDATA found in %s (populated by udev; list labels with lsblk -o +LABEL)", byLabel)
 	}
 	return copied, nil
 }
@@ -101,7 +101,7 @@ func read(root *os.Root, name string) ([]byte, error) {
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, maxDocument+1))
 	if err == nil && len(data) > maxDocument {
-		err = fmt.Errorf("%s is larger than %d bytes, so it is no document of a platform", name, maxDocument)
+		err = fmt.Errorf("%s is too large for a metadata document (more than %d bytes)", name, maxDocument)
 	}
 	return data, err
 }
@@ -117,13 +117,13 @@ func open(device string) (int, error) {
 		}
 		problems = append(problems, fmt.Errorf("as %s: %w", f.name, err))
 	}
-	return -1, fmt.Errorf("its file system cannot be opened: %w", errors.Join(problems...))
+	return -1, fmt.Errorf("cannot open the file system: %w", errors.Join(problems...))
 }
 
 func openAs(device, name, option string) (int, error) {
 	fsfd, err := unix.Fsopen(name, unix.FSOPEN_CLOEXEC)
 	if errors.Is(err, unix.ENODEV) {
-		return -1, errors.New("this kernel has no such file system")
+		return -1, errors.New("file system type not supported by this kernel")
 	}
 	if err != nil {
 		return -1, fmt.Errorf("fsopen: %w", err)
@@ -137,7 +137,7 @@ func openAs(device, name, option string) (int, error) {
 		return -1, fmt.Errorf("fsconfig: %w", err)
 	}
 	if err := unix.FsconfigCreate(fsfd); err != nil {
-		return -1, fmt.Errorf("opening it: %w", err)
+		return -1, fmt.Errorf("opening the file system: %w", err)
 	}
 	fd, err := unix.Fsmount(fsfd, unix.FSMOUNT_CLOEXEC, unix.MOUNT_ATTR_RDONLY|unix.MOUNT_ATTR_NOSUID|unix.MOUNT_ATTR_NODEV|unix.MOUNT_ATTR_NOEXEC)
 	if err != nil {

@@ -62,10 +62,10 @@ func TestCopy(t *testing.T) {
 		{"NoCloud", map[string]map[string]string{"CIDATA": {"meta-data": "instance-id: i1\n", "user-data": "secret"}}, map[string]string{"meta-data": "instance-id: i1\n"}, ""},
 		{"both", map[string]map[string]string{"CONFIG-2": config, "cidata": {"meta-data": "m", "network-config": "n"}},
 			map[string]string{"openstack/latest/meta_data.json": `{"uuid": "u1"}`, "openstack/latest/network_data.json": "{}", "meta-data": "m", "network-config": "n"}, ""},
-		{"other disks", map[string]map[string]string{"data": {"meta-data": "m"}}, nil, "no disk is labelled config-2 or CIDATA"},
+		{"other disks", map[string]map[string]string{"data": {"meta-data": "m"}}, nil, "no disk labelled config-2 or CIDATA found"},
 		{"no document", map[string]map[string]string{"cidata": {"network-config": "n"}}, map[string]string{"network-config": "n"}, "the disk labelled cidata: openat meta-data: no such file or directory"},
 		{"a link out of it", map[string]map[string]string{"cidata": {"meta-data": "-> /etc/hostname"}}, nil, "the disk labelled cidata: openat meta-data: path escapes from parent"},
-		{"too large", map[string]map[string]string{"cidata": {"meta-data": strings.Repeat("#", maxDocument+1)}}, nil, "meta-data is larger than 1048576 bytes"},
+		{"too large", map[string]map[string]string{"cidata": {"meta-data": strings.Repeat("#", maxDocument+1)}}, nil, "meta-data is too large for a metadata document (more than 1048576 bytes)"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			byLabel, to := t.TempDir(), t.TempDir()
@@ -105,7 +105,7 @@ func TestNoFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Copy(byLabel, t.TempDir())
-	if err == nil || !strings.Contains(err.Error(), "the disk labelled cidata: its file system cannot be opened: as iso9660: ") || !strings.Contains(err.Error(), "as ext4: ") {
+	if err == nil || !strings.Contains(err.Error(), "the disk labelled cidata: cannot open the file system: as iso9660: ") || !strings.Contains(err.Error(), "as ext4: ") {
 		t.Errorf("error %v", err)
 	}
 }

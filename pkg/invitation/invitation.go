@@ -45,7 +45,7 @@ func Public(key string) (string, error) {
 func parseKey(key string) (ed25519.PrivateKey, error) {
 	seed, err := base64.StdEncoding.DecodeString(key)
 	if err != nil || len(seed) != ed25519.SeedSize {
-		return nil, errors.New("the key for invitations is not 32 bytes in base64, as userdata inviter writes it")
+		return nil, errors.New("invalid invitation key: expected 32 bytes in base64, as created by userdata inviter")
 	}
 	return ed25519.NewKeyFromSeed(seed), nil
 }
@@ -88,7 +88,7 @@ func Show(invitation, key string) string {
 func Verify(shown, key string, inviters []string, c Cluster) (i Invitation, err error) {
 	data, err := text.DecodeString(shown)
 	if err != nil || len(data) != signedSize+ed25519.PublicKeySize+ed25519.SignatureSize {
-		return i, errors.New("its invitation is damaged")
+		return i, errors.New("the invitation is corrupt")
 	}
 	body, bearer := data[:binary.Size(i)], data[signedSize:][:ed25519.PublicKeySize]
 	signed := slices.ContainsFunc(inviters, func(inviter string) bool {
@@ -97,9 +97,9 @@ func Verify(shown, key string, inviters []string, c Cluster) (i Invitation, err 
 	})
 	switch {
 	case !signed:
-		return i, errors.New("its invitation is for another cluster, or signed by none of spec.servers.enrol.inviters")
+		return i, errors.New("the invitation is for another cluster, or is not signed by a key in spec.servers.enrol.inviters")
 	case !ed25519.Verify(bearer, []byte(key), data[signedSize+len(bearer):]):
-		return i, errors.New("it shows the invitation of another server")
+		return i, errors.New("the invitation belongs to another server")
 	}
 	_, err = binary.Decode(body, binary.BigEndian, &i)
 	return i, err

@@ -80,7 +80,7 @@ func (k *Kubernetes) Claims(ctx context.Context) ([]services.Claim, error) {
 	for _, o := range objects {
 		address, err := netip.ParseAddr(o.Metadata.Name)
 		if err != nil {
-			return nil, fmt.Errorf("IPAddress %.80q is named after no address", o.Metadata.Name)
+			return nil, fmt.Errorf("the name of IPAddress %.80q is not a valid IP address", o.Metadata.Name)
 		}
 		parent := o.Spec.ParentRef
 		claims = append(claims, services.Claim{

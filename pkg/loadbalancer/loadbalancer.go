@@ -74,7 +74,7 @@ func (a *Assigner) Run(ctx context.Context, report func(State)) {
 			case changes <- struct{}{}:
 			default:
 			}
-		}, func(err error) { a.Log.Debug("following Services", "error", err) })
+		}, func(err error) { a.Log.Debug("watching Services", "error", err) })
 	})
 	said := ""
 	for ctx.Err() == nil {
@@ -116,7 +116,7 @@ func (a *Assigner) saw(all []services.Service) {
 func (a *Assigner) Look(ctx context.Context) (waiting int, again time.Duration, err error) {
 	claims, err := a.Cluster.Claims(ctx) // first: the holders of these are among the Services, or gone
 	if err != nil {
-		return 0, 0, fmt.Errorf("reading the claims on addresses: %w", err)
+		return 0, 0, fmt.Errorf("reading address claims: %w", err)
 	}
 	all, err := a.Cluster.Services(ctx)
 	if err != nil {
@@ -201,7 +201,7 @@ func (w *work) give(ctx context.Context, g services.Gift) (bool, error) {
 	if err != nil || !done {
 		return done, err
 	}
-	w.Log.Info("a Service has addresses", "service", g.Service.String(), "addresses", g.Addresses)
+	w.Log.Info("assigned addresses to a Service", "service", g.Service.String(), "addresses", g.Addresses)
 	var texts []string
 	for _, a := range g.Addresses {
 		texts = append(texts, a.String())

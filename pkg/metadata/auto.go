@@ -41,7 +41,7 @@ func (a *auto) fetch(ctx context.Context) (found, error) {
 		return found{}, err
 	}
 	if !hinted {
-		return a.probe(ctx, linkLocal, "nothing here shows which platform this is, and "+linkLocal)
+		return a.probe(ctx, linkLocal, "no local platform hints found, and "+linkLocal)
 	}
 	if c.base != "" {
 		return a.probe(ctx, c.base, c.base)
@@ -98,7 +98,7 @@ func (a *auto) hint() (choice, bool, error) {
 		return a.named(cluster.PlatformStatic, "spec.static describes this server"), true, nil
 	}
 	if last := r.machine.Last; last != "" && last != cluster.PlatformStatic {
-		return a.named(last, "it was so at an earlier boot"), true, nil
+		return a.named(last, "detected at an earlier boot"), true, nil
 	}
 	if url := r.spec.MetadataSource.URL; url != "" {
 		return choice{base: url}, true, nil
@@ -213,7 +213,7 @@ func (a *auto) try(ctx context.Context, why string, choices []choice) (found, er
 	var unnamed func() found // a document without an id, for which spec.static may have one
 	for _, c := range choices {
 		f, err := c.fetch(ctx)
-		f.platform, f.why = c.platform, fmt.Sprintf("%s answers as %s", why, c.platform)
+		f.platform, f.why = c.platform, fmt.Sprintf("%s responds as %s", why, c.platform)
 		take := func() found {
 			c.why = f.why
 			a.chosen = &c
@@ -236,5 +236,5 @@ func (a *auto) try(ctx context.Context, why string, choices []choice) (found, er
 	if unnamed != nil {
 		return unnamed(), nil
 	}
-	return found{}, fmt.Errorf("platform auto: %s answers in no known format; set spec.platform: %w", why, errors.Join(problems...))
+	return found{}, fmt.Errorf("platform auto: %s responds in an unknown format; set spec.platform: %w", why, errors.Join(problems...))
 }

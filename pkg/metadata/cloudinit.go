@@ -23,7 +23,7 @@ func cloudInit(root fs.FS) fetcher {
 		dir, name := instanceData[:strings.LastIndex(instanceData, "/")], "instance-data.json"
 		f, err := readFiles(root, dir, name)
 		if err == nil && len(f.docs) == 0 {
-			err = fmt.Errorf("metadata: cloud-init has not reported what it found: /%s does not exist; cloud-init status --long shows why", instanceData)
+			err = fmt.Errorf("metadata: cloud-init has not saved its instance data: /%s does not exist; see cloud-init status --long", instanceData)
 		}
 		return f, err
 	}

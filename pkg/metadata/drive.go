@@ -55,12 +55,12 @@ func (m Machine) readDrive(ctx context.Context, platform, dir string, names ...s
 		}
 		if m.Drive != nil {
 			if err := m.Drive(ctx); err != nil {
-				return found{}, fmt.Errorf("metadata: %s, which cannot be read: %w; systemctl status muster-drive shows why", why[i], err)
+				return found{}, fmt.Errorf("metadata: %s, but it cannot be read: %w; see systemctl status muster-drive", why[i], err)
 			}
 		}
 		f, err := readFiles(m.Root, strings.TrimPrefix(layout.Drive, "/")+dir, names...)
 		if err == nil && len(f.docs) == 0 {
-			err = fmt.Errorf("metadata: %s, but %s is not there: systemctl start muster-drive reads the disk", why[i], layout.Drive+dir+"/"+names[0])
+			err = fmt.Errorf("metadata: %s, but %s does not exist: run systemctl start muster-drive to read the disk", why[i], layout.Drive+dir+"/"+names[0])
 		}
 		return f, err
 	}

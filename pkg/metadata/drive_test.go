@@ -29,8 +29,8 @@ func TestDrive(t *testing.T) {
 		{"NoCloud on vfat", cluster.PlatformNoCloud, []string{"CIDATA"}, seed, nil, "/run/muster/drive/meta-data", "", 2},
 		{"beside another", cluster.PlatformNoCloud, []string{"config-2", "cidata"}, seed, nil, "/run/muster/drive/meta-data", "", 2},
 		{"no disk", cluster.PlatformNoCloud, []string{"root"}, seed, nil, "", "no NoCloud seed", 0},
-		{"unreadable", cluster.PlatformNoCloud, []string{"cidata"}, nil, errors.New("no such file system"), "", "a disk is labelled cidata, which cannot be read: no such file system", 2},
-		{"empty", cluster.PlatformOpenStack, []string{"config-2"}, nil, nil, "", "a disk is labelled config-2, but /run/muster/drive/openstack/latest/meta_data.json is not there", 2},
+		{"unreadable", cluster.PlatformNoCloud, []string{"cidata"}, nil, errors.New("no such file system"), "", "a disk is labelled cidata, but it cannot be read: no such file system", 2},
+		{"empty", cluster.PlatformOpenStack, []string{"config-2"}, nil, nil, "", "a disk is labelled config-2, but /run/muster/drive/openstack/latest/meta_data.json does not exist", 2},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			files := map[string]string{}

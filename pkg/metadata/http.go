@@ -26,11 +26,11 @@ const (
 )
 
 // errAbsent is in the error of a document that the service does not have.
-var errAbsent = errors.New("not there")
+var errAbsent = errors.New("not found")
 
 // ErrNoAnswer is in the error of a service that does not answer, or not yet: asking
 // again makes sense, asking for something else does not.
-var ErrNoAnswer = errors.New("no answer")
+var ErrNoAnswer = errors.New("no response")
 
 // service is a metadata service over HTTP: which documents it has, and what it
 // wants to be told.
@@ -134,11 +134,11 @@ func (s service) exchange(ctx context.Context, method, address string, header ma
 	}
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, fmt.Errorf("the answer is cut off after %d bytes: %w", len(document), err)
+		return nil, fmt.Errorf("the response is truncated after %d bytes: %w", len(document), err)
 	case err != nil:
 		return nil, explain(ctx, attempt, err)
 	case len(document) > maxDocument:
-		return nil, fmt.Errorf("the answer is larger than %d bytes, so it is not a metadata document; check spec.metadata.url", maxDocument)
+		return nil, fmt.Errorf("the response is too large for a metadata document (more than %d bytes); check spec.metadata.url", maxDocument)
 	}
 	return document, nil
 }
@@ -187,21 +187,21 @@ func retryAfter(h http.Header) time.Duration {
 func status(r *http.Response, body []byte) error {
 	said := ""
 	if text := strings.Join(strings.Fields(string(body)), " "); text != "" {
-		said = fmt.Sprintf(" and says %.120q", text)
+		said = fmt.Sprintf(" with body %.120q", text)
 	}
 	switch code := r.StatusCode; {
 	case code == http.StatusOK:
 		return nil
 	case code == http.StatusNotFound:
-		return marked{fmt.Errorf("the metadata service does not know this server yet: it answers 404%s; register the server there by the address that it calls from", said), errAbsent}
+		return marked{fmt.Errorf("the metadata service does not know this server yet: it returned 404%s; register the server there under its source address", said), errAbsent}
 	case code >= 300 && code < 400:
-		return fmt.Errorf("the metadata service answers %d and points to %q, which is not followed; set spec.metadata.url to the document's location", code, r.Header.Get("Location"))
+		return fmt.Errorf("the metadata service returned %d with a redirect to %q, which is not followed; set spec.metadata.url to the document's location", code, r.Header.Get("Location"))
 	case slices.Contains(askLater, code):
-		return later{marked{fmt.Errorf("the metadata service asks to retry later: it answers %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
+		return later{marked{fmt.Errorf("the metadata service asked to retry later: it returned %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
 	case code >= 500:
-		return later{marked{fmt.Errorf("the metadata service is in trouble: it answers %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
+		return later{marked{fmt.Errorf("the metadata service is failing: it returned %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
 	default:
-		return fmt.Errorf("the metadata service answers %s%s; expected 200", r.Status, said)
+		return fmt.Errorf("the metadata service returned %s%s; expected 200", r.Status, said)
 	}
 }
 
@@ -218,17 +218,17 @@ func explain(ctx, attempt context.Context, err error) error {
 	case ctx.Err() != nil:
 		return err // the caller gave up, the service did not fail
 	case errors.Is(attempt.Err(), context.DeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return marked{fmt.Errorf("the metadata service did not answer within %s: %w", attemptTimeout, err), ErrNoAnswer}
+		return marked{fmt.Errorf("the metadata service did not respond within %s: %w", attemptTimeout, err), ErrNoAnswer}
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return marked{fmt.Errorf("the metadata service is not there yet: %w", err), ErrNoAnswer}
+		return marked{fmt.Errorf("the metadata service is not accepting connections yet: %w", err), ErrNoAnswer}
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
-		return marked{fmt.Errorf("there is no route to the metadata service yet; see ip route: %w", err), ErrNoAnswer}
+		return marked{fmt.Errorf("no route to the metadata service yet; see ip route: %w", err), ErrNoAnswer}
 	case errors.As(err, &name):
-		return marked{fmt.Errorf("the name of the metadata service cannot be resolved yet; see /etc/resolv.conf: %w", err), ErrNoAnswer}
+		return marked{fmt.Errorf("cannot resolve the metadata service's hostname yet; see /etc/resolv.conf: %w", err), ErrNoAnswer}
 	case errors.As(err, &certificate) && certificate.Reason == x509.Expired:
-		return fmt.Errorf("the certificate of the metadata service is not valid at the time of this server's clock, which may be wrong: %w", err)
+		return fmt.Errorf("the metadata service's certificate is expired or not yet valid; check this server's clock: %w", err)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
-		return marked{fmt.Errorf("the metadata service hung up: %w", err), ErrNoAnswer}
+		return marked{fmt.Errorf("the metadata service closed the connection: %w", err), ErrNoAnswer}
 	}
 	return err
 }

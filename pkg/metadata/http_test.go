@@ -63,19 +63,19 @@ func TestPacket(t *testing.T) {
 			}
 			fmt.Fprint(w, whole)
 		}},
-		{name: "not there yet", handler: answer(404, `{"message":"instance not found"}`), err: `does not know this server yet: it answers 404 and says "{\"message\":\"instance not found\"}"`},
-		{name: "500", handler: answer(500, ""), err: "is in trouble: it answers 500 Internal Server Error"},
-		{name: "503", handler: answer(503, "<html>\n  busy</html>"), err: `is in trouble: it answers 503 Service Unavailable and says "<html> busy</html>"`},
-		{name: "406", handler: answer(406, ""), err: "answers 406 Not Acceptable; expected 200"},
-		{name: "redirect", handler: func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://login.example/", 302) }, err: `answers 302 and points to "http://login.example/"`},
+		{name: "not there yet", handler: answer(404, `{"message":"instance not found"}`), err: `does not know this server yet: it returned 404 with body "{\"message\":\"instance not found\"}"`},
+		{name: "500", handler: answer(500, ""), err: "is failing: it returned 500 Internal Server Error"},
+		{name: "503", handler: answer(503, "<html>\n  busy</html>"), err: `is failing: it returned 503 Service Unavailable with body "<html> busy</html>"`},
+		{name: "406", handler: answer(406, ""), err: "returned 406 Not Acceptable; expected 200"},
+		{name: "redirect", handler: func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://login.example/", 302) }, err: `returned 302 with a redirect to "http://login.example/"`},
 		{name: "cut off by the connection", handler: func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Length", fmt.Sprint(len(whole)))
 			fmt.Fprint(w, whole[:1000])
-		}, err: "is cut off after 1000 bytes"},
-		{name: "cut off by the service", handler: answer(200, whole[:1000]), err: "is cut off after 1000 bytes"},
-		{name: "hangs up", handler: func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, err: "hung up"},
+		}, err: "is truncated after 1000 bytes"},
+		{name: "cut off by the service", handler: answer(200, whole[:1000]), err: "is truncated after 1000 bytes"},
+		{name: "hangs up", handler: func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, err: "closed the connection"},
 		{name: "HTML", handler: answer(200, "<html>Sign in</html>"), err: "is HTML or XML"},
-		{name: "too large", handler: answer(200, strings.Repeat(" ", maxDocument+1)), err: "larger than 1048576 bytes"},
+		{name: "too large", handler: answer(200, strings.Repeat(" ", maxDocument+1)), err: "more than 1048576 bytes"},
 		{name: "error document", handler: answer(200, `{"error":"no such instance"}`), err: "with an error document"},
 	}
 	for _, tt := range tests {
@@ -99,7 +99,7 @@ func TestPacket(t *testing.T) {
 func TestPacketUnreachable(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	server.Close()
-	if _, err := askPacket(t.Context(), t, server.URL, nil); err == nil || !strings.Contains(err.Error(), "is not there yet: dial tcp") {
+	if _, err := askPacket(t.Context(), t, server.URL, nil); err == nil || !strings.Contains(err.Error(), "is not accepting connections yet: dial tcp") {
 		t.Errorf("nobody listens: %v", err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -148,7 +148,7 @@ func TestPacketSlow(t *testing.T) {
 				}}
 				began := time.Now()
 				_, err := askPacket(t.Context(), t, "http://metadata", client)
-				if err == nil || !strings.Contains(err.Error(), "did not answer within 5s") || time.Since(began) != attemptTimeout {
+				if err == nil || !strings.Contains(err.Error(), "did not respond within 5s") || time.Since(began) != attemptTimeout {
 					t.Errorf("after %v: %v", time.Since(began), err)
 				}
 			})

@@ -61,10 +61,10 @@ func Marshal(d device.Device) ([]byte, error) {
 func Unmarshal(b []byte) (device.Device, error) {
 	var c cached
 	if err := json.Unmarshal(b, &c); err != nil {
-		return device.Device{}, fmt.Errorf("the stored device (%d bytes) is damaged; delete it, the metadata service has the original: %w", len(b), err)
+		return device.Device{}, fmt.Errorf("the cached device metadata (%d bytes) is corrupt; delete it to fetch it again from the metadata service: %w", len(b), err)
 	}
 	if c.Version != cacheVersion || c.Device.ID == "" {
-		return device.Device{}, fmt.Errorf("the stored device has version %d and id %q, expected version %d: delete it, the metadata service has the original", c.Version, c.Device.ID, cacheVersion)
+		return device.Device{}, fmt.Errorf("the cached device metadata has version %d and ID %q, expected version %d: delete it to fetch it again from the metadata service", c.Version, c.Device.ID, cacheVersion)
 	}
 	return c.Device, nil
 }

@@ -44,7 +44,7 @@ func noCloud(m Machine) fetcher {
 			return f, err
 		}
 		if f = f.withArguments(values); len(f.docs) == 0 {
-			err = errors.New("metadata: no NoCloud seed: none in /var/lib/cloud/seed/nocloud, none on the kernel's command line, and cloud-init has saved none (" + instanceData + "); if a web server has it, set spec.metadata.url")
+			err = errors.New("metadata: no NoCloud seed found in /var/lib/cloud/seed/nocloud, on the kernel command line, or in cloud-init's instance data (" + instanceData + "); if the seed is on a web server, set spec.metadata.url")
 		}
 		return f, err
 	}
@@ -84,14 +84,14 @@ func seedFrom(ctx context.Context, m Machine, from string) (found, error) {
 	case scheme == "file":
 		from = rest
 	case !strings.HasPrefix(from, "/"):
-		return found{}, fmt.Errorf("metadata: the kernel's command line names the seed %q, which only cloud-init can read, but cloud-init has not saved a copy yet; cloud-init status --long shows why", from)
+		return found{}, fmt.Errorf("metadata: the kernel command line specifies the seed %q, which only cloud-init can read, but cloud-init has not saved a copy yet; see cloud-init status --long", from)
 	}
 	f := found{docs: shape.Documents{}}
 	for i, name := range []string{"meta-data", "network-config"} {
 		file := path.Clean(seedPath(from, name))
 		b, err := readLimited(m.Root, strings.TrimPrefix(file, "/"))
 		if err != nil && i == 0 {
-			return f, fmt.Errorf("metadata: the seed that the kernel's command line names: %w", err)
+			return f, fmt.Errorf("metadata: reading the seed from the kernel command line: %w", err)
 		}
 		if err == nil {
 			f.docs[name], f.from = b, append(f.from, file)

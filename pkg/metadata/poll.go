@@ -29,7 +29,7 @@ type Policy struct {
 }
 
 // errNoBGP is what a document without usable bgp_neighbors is.
-var errNoBGP = errors.New("metadata: the document has no BGP neighbours (bgp_neighbors is missing, null, or without peer_ips): enable BGP for the project and create a session for this server; if the platform does not report neighbours, write bgpNeighbors in spec.static; or set spec.metadata.requireBGP: false")
+var errNoBGP = errors.New("metadata: the document has no BGP neighbours (bgp_neighbors is missing, null, or without peer_ips): enable BGP for the project and create a session for this server; if the platform does not report neighbours, set bgpNeighbors in spec.static; or set spec.metadata.requireBGP: false")
 
 // Poll asks until the answer is good enough. report, which may be nil, hears
 // every failed attempt: its error, its number from 1, and for how long this has
@@ -65,7 +65,7 @@ func Poll(ctx context.Context, source Source, policy Policy, report func(err err
 			if ctx.Err() != nil {
 				return device.Device{}, fmt.Errorf("metadata: stopped after attempt %d: %w", attempt, ctx.Err())
 			}
-			return device.Device{}, fmt.Errorf("no usable metadata within %s, in %d attempts; the last error: %w", policy.Deadline, attempt, last)
+			return device.Device{}, fmt.Errorf("no usable metadata after %s (%d attempts); last error: %w", policy.Deadline, attempt, last)
 		}
 		wait = min(2*wait, mostWait)
 	}

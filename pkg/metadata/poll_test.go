@@ -55,8 +55,8 @@ func TestPoll(t *testing.T) {
 		{name: "late", answers: answers{fails("404"), fails("500"), gives(bare)}, policy: Policy{Deadline: time.Minute}, reports: []string{"1 404", "2 500"}},
 		{name: "neighbours come late", answers: answers{gives(bare), gives(bare), gives(complete)}, policy: Policy{Deadline: time.Minute, RequireBGP: true},
 			reports: []string{"1 " + errNoBGP.Error(), "2 " + errNoBGP.Error()}},
-		{name: "never", answers: answers{fails("404")}, policy: Policy{Deadline: 2 * time.Second}, reports: []string{"1 404", "2 404", "3 404"}, err: "no usable metadata within 2s, in 3 attempts; the last error: 404"},
-		{name: "the deadline cuts an attempt short", answers: answers{fails("404"), hangs}, policy: Policy{Deadline: 20 * time.Second}, reports: []string{"1 404", "2 context deadline exceeded"}, err: "in 2 attempts; the last error: 404"},
+		{name: "never", answers: answers{fails("404")}, policy: Policy{Deadline: 2 * time.Second}, reports: []string{"1 404", "2 404", "3 404"}, err: "no usable metadata after 2s (3 attempts); last error: 404"},
+		{name: "the deadline cuts an attempt short", answers: answers{fails("404"), hangs}, policy: Policy{Deadline: 20 * time.Second}, reports: []string{"1 404", "2 context deadline exceeded"}, err: "(2 attempts); last error: 404"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

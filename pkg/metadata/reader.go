@@ -132,7 +132,7 @@ func serviceOf(platform, url string, client *http.Client) fetcher {
 func (r *Reader) Device(ctx context.Context) (device.Device, error) {
 	f, err := r.Read(ctx)
 	if err == nil && len(f.Missing) > 0 {
-		err = fmt.Errorf("metadata: %s has no %s, nor does the kernel tell: write it in spec.static", listed(f.From), strings.Join(f.Missing, ", no "))
+		err = fmt.Errorf("metadata: %s has no %s, and the kernel provides none: set it in spec.static", listed(f.From), strings.Join(f.Missing, ", no "))
 	}
 	return f.Device, err
 }
@@ -210,7 +210,7 @@ func (f found) device() (device.Device, error) {
 	}
 	s, ok := shape.Of(f.platform)
 	if !ok {
-		return device.Device{}, errors.New("no form of metadata is called " + f.platform)
+		return device.Device{}, errors.New("unknown metadata format " + f.platform)
 	}
 	return s.Device(f.docs)
 }
@@ -241,6 +241,6 @@ func Conclude(spec cluster.Spec, platform string, docs shape.Documents, from []s
 
 func (f *Finding) noteOverlay(entries []int) {
 	for _, i := range entries {
-		f.Notes = append(f.Notes, fmt.Sprintf("spec.static[%d] was merged into it", i))
+		f.Notes = append(f.Notes, fmt.Sprintf("merged with spec.static[%d]", i))
 	}
 }

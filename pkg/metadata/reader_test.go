@@ -92,9 +92,9 @@ func TestStatic(t *testing.T) {
 	}{
 		{"x", "02:00:00:00:00:02", []device.Link{here}, "w1", ""},
 		{"x", "02:00:00:00:00:03", []device.Link{link("eth1", "10.99.14.13/31")}, "id3", ""},
-		{"x", "02:00:00:00:00:09", nil, "", `none of the 3 servers in spec.static matches this one: hostname "x", MACs 02:00:00:00:00:09, addresses none; add an entry for it`},
+		{"x", "02:00:00:00:00:09", nil, "", `none of the 3 entries in spec.static matches this server: hostname "x", MACs 02:00:00:00:00:09, addresses none; add an entry for it`},
 		{"cp1", "02:00:00:00:00:02", []device.Link{here}, "", "spec.static[0 1] all match this server"},
-		{"cp1", "02:00:00:00:00:01", []device.Link{link("eth0", "10.1.1.1/24")}, "", "names the private address 10.99.14.9/31, but this machine has 10.1.1.1/24 on eth0"},
+		{"cp1", "02:00:00:00:00:01", []device.Link{link("eth0", "10.1.1.1/24")}, "", "lists the private address 10.99.14.9/31, but this machine has 10.1.1.1/24 on eth0"},
 	} {
 		d, err := ask(tt.hostname, tt.mac, tt.links...)
 		if err == nil && d.ID != tt.id || (err != nil) != (tt.fail != "") || err != nil && !strings.Contains(err.Error(), tt.fail) {
@@ -121,7 +121,7 @@ func TestOverlay(t *testing.T) {
 	}
 	want := Finding{
 		Platform: "nocloud", From: []string{"/var/lib/cloud/seed/nocloud/meta-data"},
-		Notes: []string{"spec.static[1] was merged into it", "spec.static[0] was merged into it", "address 10.99.14.9/31 from bond0"},
+		Notes: []string{"merged with spec.static[1]", "merged with spec.static[0]", "address 10.99.14.9/31 from bond0"},
 		Device: device.Device{ID: "iid-1", Hostname: "cp1", Tags: []string{"muster-role=control-plane"}, Platform: "nocloud",
 			Addresses:    []device.Address{{Prefix: netip.MustParsePrefix("10.99.14.9/31"), Gateway: netip.MustParseAddr("10.99.14.8")}},
 			BGPNeighbors: []device.Neighbor{{Family: 4, CustomerAS: 65000, PeerAS: 65530, Multihop: true, PeerIPs: []netip.Addr{netip.MustParseAddr("169.254.255.1")}}}},
@@ -143,10 +143,10 @@ func TestReaderRefuses(t *testing.T) {
 		machine Machine
 		err     string
 	}{
-		{"another machine's", machine(seed(mac), "x", []string{"52:54:00:00:00:09"}), "describes another server: cp1 (iid-1) has MAC 52:54:00:00:00:01, this machine has 52:54:00:00:00:09"},
+		{"another machine's", machine(seed(mac), "x", []string{"52:54:00:00:00:09"}), "describes a different server: cp1 (iid-1) has MAC 52:54:00:00:00:01, but this machine has 52:54:00:00:00:09"},
 		{"no private address", machine(seed(""), "x", nil, link("eth0", "147.75.1.3/31")), "/var/lib/cloud/seed/nocloud/meta-data, /var/lib/cloud/seed/nocloud/network-config has no private address"},
 		{"no seed", machine(nil, "x", nil), "no NoCloud seed"},
-		{"a drive that nobody mounted", machine(map[string]string{"run/udev/data/b11:0": "E:ID_FS_LABEL=CIDATA\n"}, "x", nil), "a disk is labelled CIDATA, but /run/muster/drive/meta-data is not there: systemctl start muster-drive reads the disk"},
+		{"a drive that nobody mounted", machine(map[string]string{"run/udev/data/b11:0": "E:ID_FS_LABEL=CIDATA\n"}, "x", nil), "a disk is labelled CIDATA, but /run/muster/drive/meta-data does not exist: run systemctl start muster-drive to read the disk"},
 		{"damaged", machine(map[string]string{"var/lib/cloud/seed/nocloud/meta-data": "\t"}, "x", nil), "metadata: /var/lib/cloud/seed/nocloud/meta-data: meta-data: cannot be parsed"},
 		{"no facts", Machine{Root: machine(seed(""), "", nil).Root, Facts: func() (Facts, error) { return Facts{}, errors.New("no hostname") }}, "metadata: no hostname"},
 	} {
@@ -202,11 +202,11 @@ func TestCache(t *testing.T) {
 		if diff := cmp.Diff(d, again, byValue); diff != "" {
 			t.Errorf("%s (-stored +read):\n%s", name, diff)
 		}
-		if _, err := Unmarshal(b[:len(b)/2]); err == nil || !strings.Contains(err.Error(), "is damaged") {
+		if _, err := Unmarshal(b[:len(b)/2]); err == nil || !strings.Contains(err.Error(), "is corrupt") {
 			t.Errorf("half of it: %v", err)
 		}
 	}
-	if _, err := Unmarshal([]byte(`{"version":2,"device":{"id":"i1"}}`)); err == nil || !strings.Contains(err.Error(), `version 2 and id "i1", expected version 1`) {
+	if _, err := Unmarshal([]byte(`{"version":2,"device":{"id":"i1"}}`)); err == nil || !strings.Contains(err.Error(), `version 2 and ID "i1", expected version 1`) {
 		t.Errorf("another version: %v", err)
 	}
 }

@@ -37,14 +37,14 @@ func TestSeedFrom(t *testing.T) {
 		{name: "a word that is none", cmdline: "ds=nocloud;s=URL/__dmi.colour__/", err: "/__dmi.colour__/meta-data: the metadata service does not know this server"},
 		{name: "a directory", cmdline: "ds=nocloud;s=file:///seeds/__dmi.chassis-serial-number__/", want: "i-file file "},
 		{name: "its path alone", cmdline: "ds=nocloud;s=/seeds/SN7", want: "i-file file "},
-		{name: "no such directory", cmdline: "ds=nocloud;s=file:///nowhere/", err: "the seed that the kernel's command line names"},
+		{name: "no such directory", cmdline: "ds=nocloud;s=file:///nowhere/", err: "reading the seed from the kernel command line"},
 		{name: "id and name before the seed's", cmdline: "ds=nocloud;s=/seeds/SN7;i=i-7;h=cp7", want: "i-7 cp7 "},
 		{name: "the seed's id is a date", cmdline: "ds=nocloud;s=/seeds/dated;h=cp7", want: "2026-05-17 cp7 "},
 		{name: "id, name and a tag without a seed", cmdline: "ds=nocloud;i=i-7;h=cp7;tags=muster-role=control-plane", want: "i-7 cp7 muster-role=control-plane"},
 		{name: "the serial number", serial: "ds=nocloud;s=/seeds/SN7;h=cp8", want: "i-file cp8 "},
 		{name: "the serial number first", serial: "ds=nocloud;h=cp8", cmdline: "ds=nocloud;s=/seeds/SN7;h=cp7", want: "i-file cp8 "},
 		{name: "cloud-init's copy has it all", cmdline: "ds=nocloud;s=ftp://10.0.0.1/;i=x", kept: kept, want: "i-kept kept "},
-		{name: "no copy yet", cmdline: "ds=nocloud;s=ftp://10.0.0.1/", err: "which only cloud-init can read, but cloud-init has not saved a copy yet; cloud-init status --long shows why"},
+		{name: "no copy yet", cmdline: "ds=nocloud;s=ftp://10.0.0.1/", err: "which only cloud-init can read, but cloud-init has not saved a copy yet; see cloud-init status --long"},
 	} {
 		files := maps.Clone(base)
 		files["proc/cmdline"] = strings.ReplaceAll(tt.cmdline, "URL", service.URL)
@@ -104,7 +104,7 @@ func TestAskedLater(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "asks to retry later") {
+		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "asked to retry later") {
 			t.Errorf("%d: settled as %s, %v", code, f.Platform, err)
 		}
 		s.Close()

@@ -140,7 +140,7 @@ func TestServices(t *testing.T) {
 			if diff := cmp.Diff(tt.tags, f.Device.Tags); diff != "" {
 				t.Errorf("%s as %s: tags (-want +got):\n%s", tt.platform, platform, diff)
 			}
-			if platform == cluster.PlatformAuto && (!strings.Contains(f.Why, service.URL+" answers as "+tt.platform) || len(service.asked) > 30) {
+			if platform == cluster.PlatformAuto && (!strings.Contains(f.Why, service.URL+" responds as "+tt.platform) || len(service.asked) > 30) {
 				t.Errorf("%s: why %q, after %d requests %v", tt.platform, f.Why, len(service.asked), service.all())
 			}
 			before := len(service.asked)
@@ -151,7 +151,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestAutoStops: a service that is in trouble is not taken for another kind, and one
+// TestAutoStops: a service that is failing is not taken for another kind, and one
 // that nobody answers for is asked once a round.
 func TestAutoStops(t *testing.T) {
 	spec := func(url string) cluster.Spec {
@@ -169,9 +169,9 @@ func TestAutoStops(t *testing.T) {
 	gone.Close()
 	empty := serve(t, nil)
 	for url, want := range map[string]string{
-		sick.URL:  "platform auto: metadata: GET " + sick.URL + "/metadata: the metadata service is in trouble",
-		gone.URL:  "platform auto: metadata: GET " + gone.URL + "/metadata: the metadata service is not there yet",
-		empty.URL: "platform auto: " + empty.URL + " answers in no known format; set spec.platform: packet: ",
+		sick.URL:  "platform auto: metadata: GET " + sick.URL + "/metadata: the metadata service is failing",
+		gone.URL:  "platform auto: metadata: GET " + gone.URL + "/metadata: the metadata service is not accepting connections yet",
+		empty.URL: "platform auto: " + empty.URL + " responds in an unknown format; set spec.platform: packet: ",
 	} {
 		r, err := NewReader(spec(url), machine(nil, "x", nil))
 		if err != nil {
@@ -245,7 +245,7 @@ func TestAutoLastBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, err := r.Read(t.Context())
-	if err != nil || f.Why != "it was so at an earlier boot" || f.Device.Hostname != "cp1" {
+	if err != nil || f.Why != "detected at an earlier boot" || f.Device.Hostname != "cp1" {
 		t.Errorf("%+v, %v", f, err)
 	}
 }
@@ -272,7 +272,7 @@ func TestAutoEC2(t *testing.T) {
 		if g, err := r.Read(t.Context()); err != nil || g.Platform != platform || g.Device.ID != f.Device.ID {
 			t.Errorf("at the next boot: %+v, %v", g, err)
 		}
-		if want := "cloud-init found ec2: metadata (" + service.URL + "), and " + service.URL + " answers as " + platform; f.Platform != platform || f.Why != want {
+		if want := "cloud-init found ec2: metadata (" + service.URL + "), and " + service.URL + " responds as " + platform; f.Platform != platform || f.Why != want {
 			t.Errorf("%+v, %v; want why %q", f, err, want)
 		}
 	}

@@ -29,7 +29,7 @@ func overlay(d device.Device, servers []cluster.StaticServer, facts Facts, alone
 	case len(own) > 1:
 		return d, nil, fmt.Errorf("metadata: spec.static%v all match this server (%s); correct them so that only one does", own, facts)
 	case len(own) == 0 && alone:
-		return d, nil, fmt.Errorf("metadata: none of the %d servers in spec.static matches this one: %s; add an entry for it", len(servers), facts)
+		return d, nil, fmt.Errorf("metadata: none of the %d entries in spec.static matches this server: %s; add an entry for it", len(servers), facts)
 	}
 	used := slices.Concat(common, own)
 	for _, i := range used {

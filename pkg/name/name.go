@@ -37,13 +37,13 @@ func CheckNode(text string) error {
 	case text == "":
 		return errors.New("is empty")
 	case text == "localhost" || strings.HasPrefix(text, "localhost."):
-		return errors.New("names every server; give this one a name of its own")
+		return errors.New("is not unique; give this server its own name")
 	case len(text) > maxNode:
-		return fmt.Errorf("has %d characters; a node name has at most %d, because it is repeated in a label", len(text), maxNode)
+		return fmt.Errorf("has %d characters; a node name can have at most %d, because it is also used as a label value", len(text), maxNode)
 	}
 	for label := range strings.SplitSeq(text, ".") {
 		if err := checkLabel(label); err != nil {
-			return fmt.Errorf("cannot be a node name: %w", err)
+			return fmt.Errorf("is not a valid node name: %w", err)
 		}
 	}
 	return nil
@@ -51,11 +51,11 @@ func CheckNode(text string) error {
 
 func checkLabel(label string) error {
 	if label == "" {
-		return errors.New("it has an empty part between dots")
+		return errors.New("DNS labels must not be empty")
 	}
 	for _, r := range label {
 		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' {
-			return fmt.Errorf("%q is none of a-z, 0-9, hyphen and dot", r)
+			return fmt.Errorf("invalid character %q: only a-z, 0-9, hyphens and dots are allowed", r)
 		}
 	}
 	if label[0] == '-' || label[len(label)-1] == '-' {
@@ -71,10 +71,10 @@ func (n Node) String() string { return n.text }
 func (n Node) IsZero() bool { return n.text == "" }
 
 // CheckInstance is the rule for the id of one life of one disk: 32 lower-case hex digits.
-func CheckInstance(text string) error { return checkHex("instance id", text) }
+func CheckInstance(text string) error { return checkHex("instance ID", text) }
 
 // CheckHardware is the rule for the id of a machine, whatever is installed on it.
-func CheckHardware(text string) error { return checkHex("hardware id", text) }
+func CheckHardware(text string) error { return checkHex("hardware ID", text) }
 
 func checkHex(what, text string) error {
 	const digits = 32

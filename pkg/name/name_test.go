@@ -17,10 +17,10 @@ func TestParseNode(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "is empty", ".": "an empty part", "..": "an empty part", "w2.": "an empty part",
-		"=w2": "'=' is none of", "w2/../w3": "'/' is none of", "w2?x": "'?' is none of", "w2,w3": "',' is none of", "w2%2e": "'%' is none of",
-		"W2": "'W' is none of", "w2\n": `'\n' is none of`, "\x1b[2Jw2": `node name "\x1b[2Jw2" cannot be`, "w\u0000": "none of", "w\xff": "none of",
-		"-w": "hyphen", "w-.x": "hyphen", "localhost": "every server", "localhost.localdomain": "every server",
+		"": "is empty", ".": "labels must not be empty", "..": "labels must not be empty", "w2.": "labels must not be empty",
+		"=w2": "invalid character '='", "w2/../w3": "invalid character '/'", "w2?x": "invalid character '?'", "w2,w3": "invalid character ','", "w2%2e": "invalid character '%'",
+		"W2": "invalid character 'W'", "w2\n": `invalid character '\n'`, "\x1b[2Jw2": `node name "\x1b[2Jw2" is not a valid`, "w\u0000": "invalid character", "w\xff": "invalid character",
+		"-w": "hyphen", "w-.x": "hyphen", "localhost": "is not unique", "localhost.localdomain": "is not unique",
 		strings.Repeat("a", 64): "at most 63", strings.Repeat("x", 1<<20): "1048576 characters",
 	} {
 		n, err := ParseNode(text)

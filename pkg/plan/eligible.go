@@ -20,7 +20,7 @@ func WhoIsEligible(e cluster.Eligible) string {
 	case e.Tag != "":
 		return fmt.Sprintf(may+"servers with the tag %s, or %s=control-plane", e.Tag, e.Tag)
 	case e.Hostname != "":
-		return fmt.Sprintf(may+"hostnames like %s", e.Hostname)
+		return fmt.Sprintf(may+"hostnames matching %s", e.Hostname)
 	case len(e.List) > 0:
 		return may + strings.Join(e.List, ", ")
 	case e.None:

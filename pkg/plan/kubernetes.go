@@ -64,7 +64,7 @@ type ClusterNode struct {
 func AllVote(members []EtcdMember) error {
 	for _, m := range members {
 		if !m.Healthy || m.Learner {
-			return fmt.Errorf("the etcd of %s is not healthy, or does not vote", m.Name)
+			return fmt.Errorf("the etcd member on %s is unhealthy or not a voting member", m.Name)
 		}
 	}
 	return nil

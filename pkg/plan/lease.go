@@ -89,23 +89,23 @@ func DecideLease(s LeaseView) LeaseDecision {
 	l := s.Lease
 	switch {
 	case !s.Found && s.Answers:
-		return LeaseDecision{LeaseWrite, mine, "there is no Lease yet"}
+		return LeaseDecision{LeaseWrite, mine, "the Lease does not exist yet"}
 	case !s.Found:
 		return s.silent(s.Own.Generation)
 	case l.CAHash != s.Own.CAHash || l.Epoch != s.Own.Epoch:
-		return LeaseDecision{LeaseRefuse, l, fmt.Sprintf("the Lease kube-system/muster-directory is for epoch %d and cluster CA %s, this cluster has epoch %d and CA %s: "+
-			"it came from a backup of another cluster; delete it, and this cluster writes its own", l.Epoch, l.CAHash, s.Own.Epoch, s.Own.CAHash)}
+		return LeaseDecision{LeaseRefuse, l, fmt.Sprintf("the Lease kube-system/muster-directory is for epoch %d and cluster CA %s, but this cluster has epoch %d and CA %s: "+
+			"it was restored from another cluster's backup; delete the Lease, and muster will recreate it", l.Epoch, l.CAHash, s.Own.Epoch, s.Own.CAHash)}
 	case l.Generation > s.Own.Generation:
-		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("the Lease names generation %d of the directory as the current one; generation %d, which this server has, is discarded", l.Generation, s.Own.Generation)}
+		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("according to the Lease, the current directory generation is %d; discarding this server's generation %d", l.Generation, s.Own.Generation)}
 	case s.Answers && l.Generation < s.Own.Generation:
-		return LeaseDecision{LeaseWrite, mine, fmt.Sprintf("the Lease says generation %d, and generation %d answers: Kubernetes was restored from a backup", l.Generation, s.Own.Generation)}
+		return LeaseDecision{LeaseWrite, mine, fmt.Sprintf("the Lease records generation %d, but generation %d is running: Kubernetes was restored from a backup", l.Generation, s.Own.Generation)}
 	case s.Answers && (l.Holder == s.Inst || s.Still >= leaseStale):
 		mine.Beat = l.Beat + 1
 		return LeaseDecision{LeaseWrite, mine, ""}
 	case s.Answers:
 		return LeaseDecision{LeaseKeep, l, ""}
 	case l.Generation == s.Own.Generation && l.Mine(s.Inst) && s.Silent < LeasePatience:
-		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("this server has to create generation %d of the directory", l.Generation)}
+		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("this server must create directory generation %d", l.Generation)}
 	}
 	return s.silent(max(l.Generation, s.Own.Generation))
 }
@@ -117,15 +117,15 @@ func (s LeaseView) silent(last uint64) LeaseDecision {
 	since := s.Silent.Round(time.Second)
 	switch {
 	case s.Elsewhere != "":
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory does not answer, but that of %s does: this server joins it; journalctl -u muster-directory shows what is wrong here", s.Elsewhere)}
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory is not responding; joining the directory on %s (see journalctl -u muster-directory)", s.Elsewhere)}
 	case s.Silent < leaseStale:
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory does not answer, but another control plane's may: "+
-			"the directory counts as lost once the Lease kube-system/muster-directory has not been renewed for %s", leaseStale)}
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory is not responding, but it may be running on another control plane: "+
+			"the directory is considered lost once the Lease kube-system/muster-directory has not been renewed for %s", leaseStale)}
 	case s.Silent < LeasePatience:
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is lost: it has not answered on any control plane for %s, as seen from here; after %s "+
-			"one of them rebuilds it from Kubernetes, as generation %d; everything keeps running, but no server can join until then", since, LeasePatience, last+1)}
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is lost: this server has seen no response from it on any control plane for %s; after %s, "+
+			"a control plane will rebuild it from Kubernetes as generation %d; the cluster keeps running, but no server can join until then", since, LeasePatience, last+1)}
 	}
-	return LeaseDecision{LeaseTake, next, fmt.Sprintf("the directory has not answered on any control plane for %s: this server rebuilds it from Kubernetes, as generation %d", since, last+1)}
+	return LeaseDecision{LeaseTake, next, fmt.Sprintf("the directory has not responded on any control plane for %s: this server is rebuilding it from Kubernetes as generation %d", since, last+1)}
 }
 
 // LeaseWatch is what one control plane remembers of the Lease between two looks:

@@ -132,7 +132,7 @@ func AnnouncementFor(spec cluster.Spec, d device.Device, inst string) Announceme
 
 // ErrOldSpeaker says that a BGP speaker of the first release runs on this server. It
 // announces the Elastic IPs and knows no Services, until it is started again.
-var ErrOldSpeaker = errors.New("the BGP speaker of this server is of an earlier release, which does not announce Services")
+var ErrOldSpeaker = errors.New("this server's BGP speaker is from an earlier release that does not announce Services")
 
 // ForServices returns the configuration of a speaker that has no Elastic IPs, and so no
 // API server to watch: on a worker, or where somebody else announces the Elastic IPs.

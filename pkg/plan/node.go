@@ -46,7 +46,7 @@ func NodeFor(c cluster.Cluster, d device.Device, leader netip.Addr) (Node, error
 func MemberFor(c cluster.Cluster, d device.Device, leader netip.Addr) (Node, error) {
 	name, err := device.NodeName(d.Hostname)
 	if err != nil {
-		return Node{}, fmt.Errorf("naming the node: %w", err)
+		return Node{}, fmt.Errorf("determining the node name: %w", err)
 	}
 	private, second, err := nodeAddresses(c.Spec.Kubernetes, d)
 	if err != nil {
@@ -69,23 +69,23 @@ func nodeAddresses(k cluster.Kubernetes, d device.Device) (first, second netip.A
 	switch other, has := d.Private(10 - families[0]); {
 	case ok:
 	case !has:
-		return first, second, fmt.Errorf("device %s has no private address: muster listens and joins on the private network only; give the server one at the provider", d.ID)
+		return first, second, fmt.Errorf("device %s has no private address: muster uses only the private network; assign one at the provider", d.ID)
 	default:
-		return first, second, fmt.Errorf("device %s has no private IPv%d address, only %s, but spec.kubernetes.serviceSubnets begin with %s: "+
-			"give the server one at the provider, or begin podSubnets and serviceSubnets with ranges of the servers' family", d.ID, families[0], other.Prefix, rangesOf(k))
+		return first, second, fmt.Errorf("device %s has no private IPv%d address, only %s, but spec.kubernetes.serviceSubnets starts with %s: "+
+			"assign one at the provider, or list the servers' address family first in podSubnets and serviceSubnets", d.ID, families[0], other.Prefix, rangesOf(k))
 	}
 	first = private.Prefix.Addr()
 	for _, f := range families[1:] {
 		a, ok := d.Any(f)
 		if !ok {
-			return first, second, fmt.Errorf("device %s has no IPv%d address, but spec.kubernetes.serviceSubnets are %s: "+
-				"give the server one at the provider, or leave the ranges of that family out of podSubnets and serviceSubnets", d.ID, f, rangesOf(k))
+			return first, second, fmt.Errorf("device %s has no IPv%d address, but spec.kubernetes.serviceSubnets contains %s: "+
+				"assign one at the provider, or remove the ranges of that family from podSubnets and serviceSubnets", d.ID, f, rangesOf(k))
 		}
 		second = a.Prefix.Addr()
 	}
 	if a, isIP := k.Endpoint.Addr(); isIP {
 		if _, ok := d.Any(map[bool]int{true: 4, false: 6}[a.Is4()]); !ok {
-			return first, second, fmt.Errorf("device %s has no address of the family of the endpoint %s, so it cannot reach it: give the server one at the provider, or choose another endpoint", d.ID, k.Endpoint.Address)
+			return first, second, fmt.Errorf("device %s cannot reach the endpoint %s because it has no address in the same family: assign one at the provider, or choose another endpoint", d.ID, k.Endpoint.Address)
 		}
 	}
 	return first, second, nil
@@ -136,7 +136,7 @@ func RangesApart(k cluster.Kubernetes, d device.Device) error {
 		for _, r := range list.ranges {
 			for _, n := range own {
 				if r.Overlaps(n.prefix) {
-					return fmt.Errorf("%s %s overlaps %s, the range of %s: one would hide the other, and the range cannot change once the cluster has formed; "+
+					return fmt.Errorf("%s %s overlaps %s, the range for %s: their routes would conflict, and the range cannot be changed once the cluster has formed; "+
 						"set spec.kubernetes.%s to a range that no server's network uses, and render the user-data again", n.what, n.prefix, r, list.what, list.key)
 				}
 			}

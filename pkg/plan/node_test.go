@@ -48,14 +48,14 @@ func TestNodeFor(t *testing.T) {
 		{"an endpoint of the other family", "w1", []device.Address{v4, public6}, "[2604:1380:1::92]:6443", leader,
 			Node{Name: "w1", Private: netIP("10.99.14.9"), Endpoint: "[2604:1380:1::92]:6443"}, "", nil},
 		{"no address of the first family", "w1", []device.Address{v4, public6}, "", leader, Node{},
-			"device 0815 has no private IPv6 address, only 10.99.14.9/31, but|begin with fd98::/108", six},
+			"device 0815 has no private IPv6 address, only 10.99.14.9/31, but|starts with fd98::/108", six},
 		{"no address of the second family", "w1", []device.Address{v4}, "", leader, Node{},
-			"device 0815 has no IPv6 address, but spec.kubernetes.serviceSubnets are 10.96.0.0/16 and fd98::/108", dual},
+			"device 0815 has no IPv6 address, but spec.kubernetes.serviceSubnets contains 10.96.0.0/16 and fd98::/108", dual},
 		{"no address of the endpoint's family", "w1", []device.Address{v4}, "[2604:1380:1::92]:6443", leader, Node{},
-			"device 0815 has no address of the family of the endpoint [2604:1380:1::92]:6443", nil},
-		{"only public", "w1", []device.Address{public}, "", leader, Node{}, "device 0815 has no private address|give the server one", nil},
-		{"no name", "", []device.Address{v4}, "", leader, Node{}, "naming the node: ", nil},
-		{"no name that Kubernetes takes", "_", []device.Address{v4}, "", leader, Node{}, "naming the node: ", nil},
+			"device 0815 cannot reach the endpoint [2604:1380:1::92]:6443 because it has no address in the same family", nil},
+		{"only public", "w1", []device.Address{public}, "", leader, Node{}, "device 0815 has no private address|assign one", nil},
+		{"no name", "", []device.Address{v4}, "", leader, Node{}, "determining the node name: ", nil},
+		{"no name that Kubernetes takes", "_", []device.Address{v4}, "", leader, Node{}, "determining the node name: ", nil},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -148,8 +148,8 @@ func TestRangesApart(t *testing.T) {
 		err  string
 	}{
 		{"apart", at("10.0.0.9/24", device.Address{Prefix: netip.MustParsePrefix("fd11::9/64")}), ""},
-		{"in the range of Services", at("192.168.7.9/24"), "this server's network 192.168.7.0/24 overlaps 192.168.0.0/16, the range of Services"},
-		{"around the range of pods", at("172.0.0.9/8"), "this server's network 172.0.0.0/8 overlaps 172.16.0.0/12, the range of pods"},
+		{"in the range of Services", at("192.168.7.9/24"), "this server's network 192.168.7.0/24 overlaps 192.168.0.0/16, the range for Services"},
+		{"around the range of pods", at("172.0.0.9/8"), "this server's network 172.0.0.0/8 overlaps 172.16.0.0/12, the range for pods"},
 		{"a storage network", at("10.0.0.9/24", device.Address{Prefix: netip.MustParsePrefix("192.168.50.9/24")}), "set spec.kubernetes.serviceSubnets to a range that no server's network uses"},
 		{"IPv6", at("10.0.0.9/24", device.Address{Prefix: netip.MustParsePrefix("fd10::9/64")}), "fd10::/64 overlaps fd10::/56"},
 		{"a gateway outside of its subnet", at("10.0.0.9/32", device.Address{Prefix: netip.MustParsePrefix("10.0.0.7/32"), Gateway: netip.MustParseAddr("172.31.1.1")}), "this server's gateway 172.31.1.1/32 overlaps"},

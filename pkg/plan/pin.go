@@ -31,8 +31,8 @@ func PinnedCA(caPEM []byte, pinned string) error {
 		return err
 	}
 	if got != pinned {
-		return fmt.Errorf("the CA received has the hash %s, but the decree pins %s: another cluster "+
-			"answered; first find out which server has that address", got, pinned)
+		return fmt.Errorf("the received CA has hash %s, but the decree pins %s: a different cluster "+
+			"responded; check which server has that address", got, pinned)
 	}
 	return nil
 }

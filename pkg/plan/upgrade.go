@@ -49,9 +49,9 @@ func UpgradeProblem(from, to string) string {
 	case !known || !right || was.Major != is.Major || is.Minor-was.Minor == 0 || is.Minor-was.Minor == 1:
 		return ""
 	case is.Compare(was) < 0:
-		return fmt.Sprintf("the cluster runs Kubernetes %s, and a cluster does not go back to an earlier minor version, such as that of %s; a restore does not downgrade servers either, so keep the version that runs", from, to)
+		return fmt.Sprintf("the cluster runs Kubernetes %s and cannot be downgraded to an earlier minor version (%s); a restore does not downgrade servers either, so keep the current version", from, to)
 	}
-	return fmt.Sprintf("the cluster runs Kubernetes %s, and %s would skip a minor version: upgrade it to v%d.%d first", from, to, was.Major, was.Minor+1)
+	return fmt.Sprintf("the cluster runs Kubernetes %s, and upgrading to %s would skip a minor version: upgrade to v%d.%d first", from, to, was.Major, was.Minor+1)
 }
 
 // Argument is one of the arguments that kubeadm gives a component besides its own.
@@ -74,7 +74,7 @@ func GoneArguments(args []Argument, to string) (sentences []string) {
 	for _, a := range args {
 		for _, g := range gone {
 			if a.Component == g.Component && strings.HasPrefix(a.Name, g.Name) && version.Minor >= g.since {
-				sentences = append(sentences, fmt.Sprintf("%s refuses --%s", g.why, a.Name))
+				sentences = append(sentences, fmt.Sprintf("%s does not accept --%s", g.why, a.Name))
 			}
 		}
 	}

@@ -48,8 +48,8 @@ func TestUpgradeProblem(t *testing.T) {
 		{"v1.36.3", "v1.36.8", ""},
 		{"v1.36.8", "v1.36.3", ""}, // a patch may go back
 		{"v1.36.8", "v1.37.1", ""},
-		{"v1.35.8", "v1.37.1", "the cluster runs Kubernetes v1.35.8, and v1.37.1 would skip a minor version: upgrade it to v1.36 first"},
-		{"v1.37.1", "v1.36.8", "the cluster runs Kubernetes v1.37.1, and a cluster does not go back to an earlier minor version, such as that of v1.36.8; a restore does not downgrade servers either, so keep the version that runs"},
+		{"v1.35.8", "v1.37.1", "the cluster runs Kubernetes v1.35.8, and upgrading to v1.37.1 would skip a minor version: upgrade to v1.36 first"},
+		{"v1.37.1", "v1.36.8", "the cluster runs Kubernetes v1.37.1 and cannot be downgraded to an earlier minor version (v1.36.8); a restore does not downgrade servers either, so keep the current version"},
 		{"", "v1.36.8", ""},
 	} {
 		if got := UpgradeProblem(row.from, row.to); got != row.want {
@@ -63,7 +63,7 @@ func TestGoneArguments(t *testing.T) {
 	if got := GoneArguments(args, "v1.36.8"); len(got) > 0 {
 		t.Errorf("with etcd 3.6: %q", got)
 	}
-	if got := GoneArguments(args, "v1.37.1"); len(got) != 1 || got[0] != "etcd 3.7 refuses --experimental-txn-mode-write-with-shared-buffer" {
+	if got := GoneArguments(args, "v1.37.1"); len(got) != 1 || got[0] != "etcd 3.7 does not accept --experimental-txn-mode-write-with-shared-buffer" {
 		t.Errorf("with etcd 3.7: %q", got)
 	}
 }

@@ -50,7 +50,7 @@ func Calico(published []byte, spec cluster.Spec, lock []cluster.Pin) ([]byte, er
 		}
 	}
 	if len(changes) > 0 {
-		return nil, fmt.Errorf("the manifest of Calico lacks %q", slices.Sorted(maps.Keys(changes)))
+		return nil, fmt.Errorf("the Calico manifest is missing %q", slices.Sorted(maps.Keys(changes)))
 	}
 	err := to.Close()
 	return out.Bytes(), err
@@ -94,7 +94,7 @@ func configure(workload object, env map[string]string, spec cluster.Spec, lock [
 	for _, c := range slices.Concat(objects(pod["initContainers"]), objects(pod["containers"])) {
 		i := slices.IndexFunc(images, func(i cluster.Image) bool { return i.String() == c["image"] })
 		if i < 0 {
-			return fmt.Errorf("it names the image %q, expected one of %v", c["image"], images)
+			return fmt.Errorf("unexpected image %q, expected one of %v", c["image"], images)
 		}
 		c["image"] = pinned(images[i], lock)
 	}

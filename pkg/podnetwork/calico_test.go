@@ -27,7 +27,7 @@ func TestCalico(t *testing.T) {
 	for changed, want := range map[string]string{
 		"DaemonSet":   `lacks ["DaemonSet calico-node"]`,
 		"calico-ipam": "cni_network_config has no",
-		"calico/cni":  `names the image "quay.io/other:v3.32.1"`,
+		"calico/cni":  `unexpected image "quay.io/other:v3.32.1"`,
 	} {
 		_, err := Calico([]byte(strings.Replace(string(input), changed, "other", 1)), parsed(t, "", "podNetwork: calico"), nil)
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -285,9 +285,9 @@ func (l *look) serve(s *Service) {
 func (l *look) foreign(s *Service, a netip.Addr) string {
 	by := ""
 	if s.Writer != "" {
-		by = fmt.Sprintf(", and was written by %.80q", s.Writer)
+		by = fmt.Sprintf(" and was set by %.80q", s.Writer)
 	}
-	return fmt.Sprintf("%s is in none of the pools (%s)%s: muster neither announces nor replaces it; add its range to network.loadBalancer.pools, or ask for another address with %s or %s", a, l.names(), by, AnnotationAddress, AnnotationPool)
+	return fmt.Sprintf("%s is not in any pool (%s)%s: muster will not announce or replace it; add its range to network.loadBalancer.pools, or request another address with %s or %s", a, l.names(), by, AnnotationAddress, AnnotationPool)
 }
 
 // give plans the claims and the status of a Service.

@@ -103,8 +103,8 @@ func told(p Plan) []string {
 }
 
 func TestNext(t *testing.T) {
-	const alone = ", and only Services with the same value of muster.dev/share share an address"
-	const full = "every IPv4 address is in use, or was until 5 minutes ago, in pool public; the Service gets the next one that is free"
+	const alone = ", and only Services with the same value for muster.dev/share can share an address"
+	const full = "no free IPv4 address in pool public (released addresses are held for 5 minutes); the Service will get the next free address"
 	for _, row := range []struct {
 		name     string
 		claims   []Claim
@@ -127,13 +127,13 @@ func TestNext(t *testing.T) {
 		}},
 		{"the same Service, made again", []Claim{claim("10.0.0.1", "a")}, []Service{service("a", 3, func(s *Service) { s.UID = "again" })}, []string{"a joins 10.0.0.1 [again] gets [10.0.0.1]"}},
 		{"one address for two: the older keeps it", nil, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.0 [a]", "b claims 10.0.0.1 [b] gets [10.0.0.1]", "b AddressTaken: 10.0.0.0 stays with Service web/a" + alone,
+			"a claims 10.0.0.0 [a]", "b claims 10.0.0.1 [b] gets [10.0.0.1]", "b AddressTaken: 10.0.0.0 remains assigned to Service web/a" + alone,
 		}},
 		{"one address for two: who holds the claim keeps it", []Claim{claim("10.0.0.0", "b", "b")}, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.1 [a] gets [10.0.0.1]", "a AddressTaken: 10.0.0.0 stays with Service web/b" + alone,
+			"a claims 10.0.0.1 [a] gets [10.0.0.1]", "a AddressTaken: 10.0.0.0 remains assigned to Service web/b" + alone,
 		}},
 		{"one address for two, and no other is free", []Claim{claim("10.0.0.1", "x")}, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.0 [a]", "b gets []", "b AddressTaken: 10.0.0.0 stays with Service web/a" + alone, "b NoAddress: " + full,
+			"a claims 10.0.0.0 [a]", "b gets []", "b AddressTaken: 10.0.0.0 remains assigned to Service web/a" + alone, "b NoAddress: " + full,
 		}},
 		{"another class", nil, []Service{service("a", 3, func(s *Service) { s.Class = "metallb.io/metallb"; has("10.0.0.0")(s) }), service("b", 1, nil)}, []string{"b claims 10.0.0.1 [b] gets [10.0.0.1]"}},
 		{"a Service that is being deleted", []Claim{claim("10.0.0.1", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.1"), func(s *Service) { s.Deleting = true })), service("b", 1, func(s *Service) { s.Deleting = true })}, []string{}},
@@ -143,7 +143,7 @@ func TestNext(t *testing.T) {
 			"a claims 10.0.0.1 [a] gets [10.0.0.1]",
 		}},
 		{"an address of no pool", nil, []Service{service("a", 3, both(has("192.0.2.1"), func(s *Service) { s.Writer = "controller" }))}, []string{
-			`a OtherController: 192.0.2.1 is in none of the pools (public, manual, retired), and was written by "controller": muster neither announces nor replaces it; add its range to network.loadBalancer.pools, or ask for another address with muster.dev/address or muster.dev/pool`,
+			`a OtherController: 192.0.2.1 is not in any pool (public, manual, retired) and was set by "controller": muster will not announce or replace it; add its range to network.loadBalancer.pools, or request another address with muster.dev/address or muster.dev/pool`,
 		}},
 
 		{"both families", nil, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a claims 10.0.0.0 [a] claims 2001:db8::1 [a] gets [10.0.0.0 2001:db8::1]"}},
@@ -160,17 +160,17 @@ func TestNext(t *testing.T) {
 			"b AddressTaken: 10.0.0.0 belongs to Service web/a" + alone,
 		}},
 		{"an address that another had", []Claim{claim("10.0.0.0", "a")}, []Service{service("b", 1, asks("lbipam.cilium.io/ips", "10.0.0.0"))}, []string{
-			"b AddressTaken: 10.0.0.0 was Service web/a's until a moment ago; it is free after 5 minutes",
+			"b AddressTaken: 10.0.0.0 was recently released by Service web/a and becomes available after 5 minutes",
 		}},
 		{"an address of a retired pool", nil, []Service{service("a", 3, asks(AnnotationAddress, "10.0.2.1"))}, []string{"a AddressRefused: 10.0.2.1 is in pool retired, which is retired"}},
 		{"an address of no pool is asked for, and what it has stays", []Claim{claim("10.0.0.0", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.0"), asks(AnnotationAddress, "192.0.2.1")))}, []string{
-			"a AddressRefused: 192.0.2.1 is in none of the pools (public, manual, retired)",
+			"a AddressRefused: 192.0.2.1 is not in any pool (public, manual, retired)",
 		}},
 		{"a pool", nil, []Service{service("a", 3, asks("metallb.universe.tf/address-pool", "manual"))}, []string{"a claims 10.0.1.0 [a] gets [10.0.1.0]"}},
 		{"a pool that is retired", nil, []Service{service("a", 3, asks(AnnotationPool, "retired"))}, []string{"a NoAddress: no pool has an IPv4 address for this Service: retired is retired"}},
-		{"no such pool", nil, []Service{service("a", 3, asks(AnnotationPool, "pubic"))}, []string{`a NoAddress: there is no pool "pubic"; the pools are public, manual, retired`}},
+		{"no such pool", nil, []Service{service("a", 3, asks(AnnotationPool, "pubic"))}, []string{`a NoAddress: pool "pubic" not found; available pools: public, manual, retired`}},
 		{"an address that is not in the pool", nil, []Service{service("a", 3, asks(AnnotationPool, "public", AnnotationAddress, "10.0.1.1"))}, []string{
-			`a AddressRefused: 10.0.1.1 is in pool manual, and the Service asks for pool "public", too`,
+			`a AddressRefused: 10.0.1.1 is in pool manual, but the Service requests pool "public"`,
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -191,12 +191,12 @@ func TestWishes(t *testing.T) {
 	}{
 		{"the same in two ways", func(s *Service) { asks("metallb.io/loadBalancerIPs", " 10.0.0.1 ")(s); s.Wanted = "10.0.0.1" }, ""},
 		{"the field and an annotation", func(s *Service) { asks(AnnotationAddress, "10.0.0.1")(s); s.Wanted = "10.0.0.2" },
-			`spec.loadBalancerIP asks for "10.0.0.2", and muster.dev/address for "10.0.0.1": keep one of them`},
-		{"two pools", asks(AnnotationPool, "a", "metallb.io/address-pool", "b"), `muster.dev/pool asks for "a", and metallb.io/address-pool for "b": keep one of them`},
-		{"two of one family", asks(AnnotationAddress, "10.0.0.1,10.0.0.2"), "muster.dev/address asks for more than one IPv4 address; a Service gets one of each family"},
-		{"a family that it has not", asks(AnnotationAddress, "2001:db8::1"), "muster.dev/address asks for 2001:db8::1, but the Service has no IPv6 in spec.ipFamilies"},
-		{"no address", asks(AnnotationAddress, "10.0.0.1/32"), `muster.dev/address has "10.0.0.1/32", expected an address, or one of each family with a comma between`},
-		{"IPv4 as IPv6", asks(AnnotationAddress, "::ffff:10.0.0.1"), `muster.dev/address has "::ffff:10.0.0.1", expected an address, or one of each family with a comma between`},
+			`spec.loadBalancerIP requests "10.0.0.2", but muster.dev/address requests "10.0.0.1": remove one of them`},
+		{"two pools", asks(AnnotationPool, "a", "metallb.io/address-pool", "b"), `muster.dev/pool requests "a", but metallb.io/address-pool requests "b": remove one of them`},
+		{"two of one family", asks(AnnotationAddress, "10.0.0.1,10.0.0.2"), "muster.dev/address requests more than one IPv4 address; a Service can have only one per family"},
+		{"a family that it has not", asks(AnnotationAddress, "2001:db8::1"), "muster.dev/address requests 2001:db8::1, but the Service has no IPv6 in spec.ipFamilies"},
+		{"no address", asks(AnnotationAddress, "10.0.0.1/32"), `muster.dev/address has invalid value "10.0.0.1/32": expected an IP address, or one per family separated by a comma`},
+		{"IPv4 as IPv6", asks(AnnotationAddress, "::ffff:10.0.0.1"), `muster.dev/address has invalid value "::ffff:10.0.0.1": expected an IP address, or one per family separated by a comma`},
 	} {
 		s := service("a", 1, row.make)
 		got := ""
@@ -224,12 +224,12 @@ func TestSharing(t *testing.T) {
 		want string
 	}{
 		{"other ports", both(key, port("TCP", 53)), both(asks("metallb.io/allow-shared-ip", "k"), port("UDP", 53)), ""},
-		{"the same port", key, key, "which has port 80/TCP, too"},
+		{"the same port", key, key, "which also uses port 80/TCP"},
 		{"no key", port("UDP", 53), key, "share an address"},
 		{"another key", both(key, port("UDP", 53)), asks(AnnotationShare, "l"), "share an address"},
 		{"Local, the same pods", both(key, port("TCP", 53), local("dns")), both(key, port("UDP", 53), local("dns")), ""},
-		{"Local, other pods", both(key, port("TCP", 53), local("dns")), both(key, port("UDP", 53), local("web")), "another selector"},
-		{"Local and Cluster", both(key, port("TCP", 53), local("dns")), both(key, port("UDP", 53)), "another externalTrafficPolicy"},
+		{"Local, other pods", both(key, port("TCP", 53), local("dns")), both(key, port("UDP", 53), local("web")), "a different selector"},
+		{"Local and Cluster", both(key, port("TCP", 53), local("dns")), both(key, port("UDP", 53)), "a different externalTrafficPolicy"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s, other := service("a", 2, row.a), service("b", 1, row.b)
@@ -261,7 +261,7 @@ func TestLimit(t *testing.T) {
 	if len(p.Gifts) != 10 || p.Gifts[9].Service.Name != "six" || p.Waiting != 3 {
 		t.Errorf("%d gifts, %d wait\n%s", len(p.Gifts), p.Waiting, strings.Join(told(p), "\n"))
 	}
-	if want := "the routers accept 10 IPv4 addresses from a server, Elastic IPs included, and as many are in use (network.bgp.maxPrefixes)"; p.Notes[0].Text != want {
+	if want := "the routers' limit of 10 IPv4 addresses per server, including Elastic IPs, has been reached (network.bgp.maxPrefixes)"; p.Notes[0].Text != want {
 		t.Errorf("%q", p.Notes[0].Text)
 	}
 }

@@ -85,8 +85,8 @@ func (c *Contest) contested(now time.Time, s *Service) (left time.Duration, n No
 		return 0, n
 	}
 	if its[len(its)-1].by == Writer {
-		return left, Note{s, OtherController, "control planes changed the address of this Service in turns, so it stays for 10 minutes: " +
-			"they run by different revisions of the cluster file; bootstrap status shows which one lags, and why"}
+		return left, Note{s, OtherController, "control planes keep overwriting this Service's address, so it is frozen for 10 minutes: " +
+			"they have different active revisions of the cluster file; run bootstrap status to see which one is behind and why"}
 	}
 	by := "another controller"
 	for _, l := range its {
@@ -94,6 +94,6 @@ func (c *Contest) contested(now time.Time, s *Service) (left time.Duration, n No
 			by = fmt.Sprintf("%.80q", l.by)
 		}
 	}
-	return left, Note{s, OtherController, fmt.Sprintf("%s changed the address in the status of this Service %d times within a minute, so muster leaves it alone for 10 minutes; "+
-		"let one of them serve it: give it a spec.loadBalancerClass (%s), or stop the other", by, contestChanges, Class)}
+	return left, Note{s, OtherController, fmt.Sprintf("%s changed the address in this Service's status %d times within a minute, so muster will not update it for 10 minutes; "+
+		"select one controller with spec.loadBalancerClass (%s), or stop the other controller", by, contestChanges, Class)}
 }

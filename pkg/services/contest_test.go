@@ -65,7 +65,7 @@ func TestNoPoolAnyMore(t *testing.T) {
 	if p := a.Next(noon, claims, []Service{s}); len(told(p)) != 0 || p.Again != contestWithin {
 		t.Errorf("at once: %v, again after %s", told(p), p.Again)
 	}
-	if p := a.Next(noon.Add(contestWithin), claims, []Service{s}); len(p.Notes) != 1 || !strings.HasPrefix(p.Notes[0].Text, "192.0.2.1 is in none of the pools") {
+	if p := a.Next(noon.Add(contestWithin), claims, []Service{s}); len(p.Notes) != 1 || !strings.HasPrefix(p.Notes[0].Text, "192.0.2.1 is not in any pool") {
 		t.Errorf("later: %v", told(p))
 	}
 }

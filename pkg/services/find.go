@@ -32,7 +32,7 @@ func (l *look) find(s *Service, w wish, family int) (a netip.Addr, reason, why s
 	}
 	if !found {
 		l.empty[offer{pools, family}] = true
-		return a, NoAddress, fmt.Sprintf("every IPv%d address is in use, or was until 5 minutes ago, in pool %s; the Service gets the next one that is free", family, pools)
+		return a, NoAddress, fmt.Sprintf("no free IPv%d address in pool %s (released addresses are held for 5 minutes); the Service will get the next free address", family, pools)
 	}
 	return a, "", ""
 }
@@ -62,9 +62,9 @@ func (l *look) asked(s *Service, w wish, a netip.Addr) (reason, why string) {
 	p := l.PoolOf(a)
 	switch {
 	case p == nil:
-		return AddressRefused, fmt.Sprintf("%s is in none of the pools (%s)", a, l.names())
+		return AddressRefused, fmt.Sprintf("%s is not in any pool (%s)", a, l.names())
 	case w.pool != "" && w.pool != p.Name:
-		return AddressRefused, fmt.Sprintf("%s is in pool %s, and the Service asks for pool %.80q, too", a, p.Name, w.pool)
+		return AddressRefused, fmt.Sprintf("%s is in pool %s, but the Service requests pool %.80q", a, p.Name, w.pool)
 	case p.Retired:
 		return AddressRefused, fmt.Sprintf("%s is in pool %s, which is retired", a, p.Name)
 	}
@@ -79,9 +79,9 @@ func (l *look) asked(s *Service, w wish, a netip.Addr) (reason, why string) {
 	case len(l.users[a]) > 0:
 		return "", ""
 	case claimed && c.Parent != s.String():
-		return AddressTaken, fmt.Sprintf("%s was Service %s's until a moment ago; it is free after 5 minutes", a, c.Parent)
+		return AddressTaken, fmt.Sprintf("%s was recently released by Service %s and becomes available after 5 minutes", a, c.Parent)
 	case occupied:
-		return AddressTaken, fmt.Sprintf("%s cannot be claimed: somebody else made the object IPAddress %s", a, a)
+		return AddressTaken, fmt.Sprintf("cannot claim %s: IPAddress %s already exists and was not created by muster", a, a)
 	case l.full(familyOf(a)):
 		return NoAddress, l.limitText(familyOf(a))
 	}
@@ -99,5 +99,5 @@ func (l *look) taken(a netip.Addr) bool {
 func (l *look) full(family int) bool { return l.Limit > 0 && l.count[family] >= l.Limit }
 
 func (l *look) limitText(family int) string {
-	return fmt.Sprintf("the routers accept %d IPv%d addresses from a server, Elastic IPs included, and as many are in use (network.bgp.maxPrefixes)", l.Limit, family)
+	return fmt.Sprintf("the routers' limit of %d IPv%d addresses per server, including Elastic IPs, has been reached (network.bgp.maxPrefixes)", l.Limit, family)
 }

@@ -78,7 +78,7 @@ func (r Rules) open(w wish, family int) (ranges []netip.Prefix, names []string, 
 		case p.Retired:
 			closed = append(closed, p.Name+" is retired")
 		case p.Manual && w.pool == "":
-			closed = append(closed, p.Name+" is for Services that ask for it with "+AnnotationPool)
+			closed = append(closed, p.Name+" is reserved for Services that request it with "+AnnotationPool)
 		default:
 			ranges, names = append(ranges, its...), append(names, p.Name)
 		}
@@ -89,7 +89,7 @@ func (r Rules) open(w wish, family int) (ranges []netip.Prefix, names []string, 
 	case len(closed) > 0:
 		return nil, nil, fmt.Errorf("no pool has an IPv%d address for this Service: %s", family, strings.Join(closed, ", "))
 	case w.pool != "" && !slices.ContainsFunc(r.Pools, func(p cluster.Pool) bool { return p.Name == w.pool }):
-		return nil, nil, fmt.Errorf("there is no pool %.80q; the pools are %s", w.pool, r.names())
+		return nil, nil, fmt.Errorf("pool %.80q not found; available pools: %s", w.pool, r.names())
 	case w.pool != "":
 		return nil, nil, fmt.Errorf("pool %s has no IPv%d addresses", w.pool, family)
 	}

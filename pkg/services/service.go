@@ -113,10 +113,10 @@ func (s *Service) UnmarshalJSON(b []byte) error {
 	}
 	m, spec := o.Metadata, o.Spec
 	if !objectName.MatchString(m.Namespace) || !objectName.MatchString(m.Name) {
-		return fmt.Errorf("reading a Service: nothing in Kubernetes can be called %.80q in namespace %.80q", m.Name, m.Namespace)
+		return fmt.Errorf("reading a Service: invalid name %.80q or namespace %.80q", m.Name, m.Namespace)
 	}
 	if !identifier.MatchString(m.UID) || !identifier.MatchString(m.ResourceVersion) {
-		return fmt.Errorf("reading Service %s/%s: uid %.80q and resourceVersion %.80q are not what an API server gives out", m.Namespace, m.Name, m.UID, m.ResourceVersion)
+		return fmt.Errorf("reading Service %s/%s: invalid uid %.80q or resourceVersion %.80q", m.Namespace, m.Name, m.UID, m.ResourceVersion)
 	}
 	*s = Service{
 		Namespace: m.Namespace, Name: m.Name, UID: m.UID, Version: m.ResourceVersion,
@@ -165,7 +165,7 @@ func (s *Service) UnmarshalJSON(b []byte) error {
 func parseAddress(text string) (netip.Addr, error) {
 	a, err := netip.ParseAddr(text)
 	if err == nil && (a.Zone() != "" || a.Is4In6()) {
-		err = errors.New("it has a zone, or is an IPv4 address written as IPv6")
+		err = errors.New("zones and IPv4-mapped IPv6 addresses are not allowed")
 	}
 	return a, err
 }

@@ -49,9 +49,9 @@ func TestUnmarshal(t *testing.T) {
 // annotation.
 func TestUnmarshalRefuses(t *testing.T) {
 	for _, row := range []struct{ old, new, want string }{
-		{`"name":"ingress"`, `"name":".."`, "can be called"},
-		{`"namespace":"web"`, `"namespace":""`, "can be called"},
-		{`"namespace":"web"`, `"namespace":"web/services"`, "can be called"},
+		{`"name":"ingress"`, `"name":".."`, "invalid name"},
+		{`"namespace":"web"`, `"namespace":""`, "invalid name"},
+		{`"namespace":"web"`, `"namespace":"web/services"`, "invalid name"},
 		{`"uid":"f2f0b8a2-6c4b-4bb3-9b0c-0d5e53a3f0a1"`, `"uid":"a\nb"`, "uid"},
 		{`"resourceVersion":"1534"`, `"resourceVersion":""`, "resourceVersion"},
 		{`"IPv6"`, `"IPv5"`, "ipFamilies"},

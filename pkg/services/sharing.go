@@ -47,7 +47,7 @@ func (a *Assigner) changed(s *Service) bool {
 
 // part notes that a Service has an address in its status that stays with another one.
 func (l *look) part(s, other *Service, address netip.Addr) {
-	l.lost[s.UID] = Note{s, AddressTaken, fmt.Sprintf("%s stays with Service %s, %s", address, other, apart(s, other))}
+	l.lost[s.UID] = Note{s, AddressTaken, fmt.Sprintf("%s remains assigned to Service %s, %s", address, other, apart(s, other))}
 	l.parted = append(l.parted, s.UID, other.UID)
 }
 

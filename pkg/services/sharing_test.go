@@ -12,18 +12,18 @@ import (
 func TestSharersPart(t *testing.T) {
 	local := func(s *Service) { s.Local = true }
 	port := func(s *Service) { s.Ports = []Port{{"TCP", 80}, {"UDP", 53}} }
-	const policy = ", which has another externalTrafficPolicy"
+	const policy = ", which has a different externalTrafficPolicy"
 	for _, row := range []struct {
 		name     string
 		old, new func(*Service) // what changes
 		known    bool           // the assigner saw them before
 		want     []string
 	}{
-		{"the older changes its policy", local, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 stays with Service web/new" + policy}},
-		{"the younger changes its policy", nil, local, true, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 stays with Service web/old" + policy}},
-		{"the older takes a port of the other", port, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 stays with Service web/new, which has port 53/UDP, too"}},
-		{"the older stops to share", asks(), nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 stays with Service web/new, and only Services with the same value of muster.dev/share share an address"}},
-		{"nobody knows who changed", local, nil, false, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 stays with Service web/old" + policy}},
+		{"the older changes its policy", local, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new" + policy}},
+		{"the younger changes its policy", nil, local, true, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 remains assigned to Service web/old" + policy}},
+		{"the older takes a port of the other", port, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new, which also uses port 53/UDP"}},
+		{"the older stops to share", asks(), nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new, and only Services with the same value for muster.dev/share can share an address"}},
+		{"nobody knows who changed", local, nil, false, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 remains assigned to Service web/old" + policy}},
 		{"both change, and fit", local, local, true, []string{}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

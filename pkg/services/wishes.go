@@ -54,14 +54,14 @@ func wishOf(s *Service) (w wish, err error) {
 		}
 		a, err := parseAddress(text)
 		if err != nil {
-			return w, fmt.Errorf("%s has %.80q, expected an address, or one of each family with a comma between", by, text)
+			return w, fmt.Errorf("%s has invalid value %.80q: expected an IP address, or one per family separated by a comma", by, text)
 		}
 		f := familyOf(a)
 		if _, twice := w.addresses[f]; twice {
-			return w, fmt.Errorf("%s asks for more than one IPv%d address; a Service gets one of each family", by, f)
+			return w, fmt.Errorf("%s requests more than one IPv%d address; a Service can have only one per family", by, f)
 		}
 		if !slices.Contains(s.families(), f) {
-			return w, fmt.Errorf("%s asks for %s, but the Service has no IPv%d in spec.ipFamilies", by, a, f)
+			return w, fmt.Errorf("%s requests %s, but the Service has no IPv%d in spec.ipFamilies", by, a, f)
 		}
 		w.addresses[f] = a
 	}
@@ -81,7 +81,7 @@ func oneOf(given map[string]string, keys []string, normal func(string) string) (
 		switch its := normal(given[key]); {
 		case its == "" || its == value:
 		case value != "":
-			return "", "", fmt.Errorf("%s asks for %.80q, and %s for %.80q: keep one of them", by, value, key, its)
+			return "", "", fmt.Errorf("%s requests %.80q, but %s requests %.80q: remove one of them", by, value, key, its)
 		default:
 			value, by = its, key
 		}
@@ -128,15 +128,15 @@ func apart(s, other *Service) string {
 	theirs, _ := shareOf(other)
 	switch {
 	case share == "" || theirs != share:
-		return "and only Services with the same value of " + AnnotationShare + " share an address"
+		return "and only Services with the same value for " + AnnotationShare + " can share an address"
 	case s.Local != other.Local:
-		return "which has another externalTrafficPolicy"
+		return "which has a different externalTrafficPolicy"
 	case s.Local && !maps.Equal(s.Selector, other.Selector):
-		return "which has another selector, and with externalTrafficPolicy: Local an address leads to the servers with its pods"
+		return "which has a different selector; with externalTrafficPolicy: Local, an address is routed only to the servers that run its pods"
 	}
 	for _, p := range s.Ports {
 		if slices.Contains(other.Ports, p) {
-			return fmt.Sprintf("which has port %d/%s, too", p.Number, p.Protocol)
+			return fmt.Sprintf("which also uses port %d/%s", p.Number, p.Protocol)
 		}
 	}
 	return ""

@@ -39,12 +39,12 @@ func prefix(address, bits, netmask node) netip.Prefix {
 		from = netmask
 	case slashed:
 		if length, err = strconv.Atoi(after); err != nil {
-			address.refuse("%.60q has a prefix length that is not a number", text+"/"+after)
+			address.refuse("%.60q has a non-numeric prefix length", text+"/"+after)
 			return netip.Prefix{}
 		}
 	}
 	if length < 1 || length > addr.BitLen() {
-		from.refuse("%s has the prefix length /%d, expected 1 to %d", addr, length, addr.BitLen())
+		from.refuse("%s has prefix length /%d, expected 1 to %d", addr, length, addr.BitLen())
 		return netip.Prefix{}
 	}
 	return netip.PrefixFrom(addr, length)
@@ -58,7 +58,7 @@ func maskBits(n node, text string) int {
 	}
 	mask, err := netip.ParseAddr(text)
 	if err != nil {
-		n.refuse("%.60q is not a netmask", text)
+		n.refuse("%.60q is not a valid netmask", text)
 		return -1
 	}
 	bits, ended := 0, false

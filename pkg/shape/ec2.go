@@ -18,7 +18,7 @@ func ec2(docs Documents) (device.Device, error) {
 		if b, ok := docs[name]; ok {
 			text := strings.TrimSpace(string(cluster.Text(b)))
 			if strings.HasPrefix(text, "<") {
-				n.refuse("is HTML or XML (%q): spec.metadata.url points at something else, or a proxy answered", head([]byte(text)))
+				n.refuse("is HTML or XML (%q): spec.metadata.url is wrong, or a proxy responded", head([]byte(text)))
 			} else if text != "" {
 				n.value = text
 			}

@@ -38,9 +38,9 @@ func (r *reading) json(document []byte) (node, error) {
 	case len(trimmed) == 0:
 		return node{}, errors.New("metadata document is empty")
 	case trimmed[0] == '<':
-		return node{}, fmt.Errorf("metadata document is HTML or XML (%q), not JSON: spec.metadata.url points at something else, or a proxy answered", head(trimmed))
+		return node{}, fmt.Errorf("metadata document is HTML or XML (%q), not JSON: spec.metadata.url is wrong, or a proxy responded", head(trimmed))
 	case trimmed[0] != '{':
-		return node{}, fmt.Errorf("metadata document is not a JSON object, it begins with %q", head(trimmed))
+		return node{}, fmt.Errorf("metadata document is not a JSON object: it begins with %q", head(trimmed))
 	}
 	decoder := json.NewDecoder(bytes.NewReader(trimmed))
 	decoder.UseNumber()
@@ -48,7 +48,7 @@ func (r *reading) json(document []byte) (node, error) {
 	err := decoder.Decode(&value)
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return node{}, fmt.Errorf("metadata document is cut off after %d bytes: %w", len(document), err)
+		return node{}, fmt.Errorf("metadata document is truncated after %d bytes: %w", len(document), err)
 	case err != nil:
 		return node{}, fmt.Errorf("metadata document cannot be parsed: %w", err)
 	case decoder.More():
@@ -61,7 +61,7 @@ func (r *reading) json(document []byte) (node, error) {
 func (r *reading) yaml(name string, document []byte) (node, error) {
 	document = cluster.Text(document)
 	if trimmed := bytes.TrimSpace(document); len(trimmed) > 0 && trimmed[0] == '<' {
-		return node{}, fmt.Errorf("%s: is HTML or XML (%q): spec.metadata.url points at something else, or a proxy answered", name, head(trimmed))
+		return node{}, fmt.Errorf("%s: is HTML or XML (%q): spec.metadata.url is wrong, or a proxy responded", name, head(trimmed))
 	}
 	var root yaml.Node
 	var value any
@@ -136,7 +136,7 @@ func (n node) text() string {
 	case json.Number, int, int64, uint64, float64, bool:
 		return fmt.Sprint(v)
 	}
-	n.refuse("expected text, got %s", n.kind())
+	n.refuse("expected a string, got %s", n.kind())
 	return ""
 }
 

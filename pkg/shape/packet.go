@@ -12,7 +12,7 @@ import (
 // and Hegel serve too.
 func packet(r *reading, root node) device.Device {
 	if failed := root.at("error"); failed.value != nil && root.at("id").value == nil {
-		failed.refuse("the metadata service answered with an error document: %q", failed.kindOrText())
+		failed.refuse("the metadata service returned an error document: %q", failed.kindOrText())
 		return device.Device{}
 	}
 	d := device.Device{
@@ -20,7 +20,7 @@ func packet(r *reading, root node) device.Device {
 		Switch: root.at("switch_short_id").text(), EventsURL: root.at("user_state_url").text(),
 	}
 	if d.ID == "" && root.at("metadata").isMapping() {
-		root.at("metadata").refuse("it looks like the document of Tinkerbell's Tootles, which describes neither network nor BGP: use platform: ec2")
+		root.at("metadata").refuse("this looks like a Tinkerbell Tootles document, which has no network or BGP data: use platform: ec2")
 	}
 	var bonds bondGroups
 	for _, nic := range root.at("network").at("interfaces").items() {
@@ -48,7 +48,7 @@ func packetAddress(d *device.Device, n node) {
 		return
 	}
 	if f, given := n.at("address_family").number(6); given && int(f) != family(p.Addr()) {
-		n.at("address_family").refuse("address %s is not of address_family %d; correct the entry at the provider", p.Addr(), f)
+		n.at("address_family").refuse("address %s does not match address_family %d; correct the entry at the provider", p.Addr(), f)
 	}
 	// Documents without the management key date from before Elastic IPs.
 	if management, given := n.at("management").boolean(); given && !management {
@@ -93,7 +93,7 @@ func neighbor(n node) (device.Neighbor, bool) {
 			b.Family = family(ip)
 		}
 		if family(ip) != b.Family {
-			peer.refuse("peer %s is not of address_family %d; correct the entry at the provider", ip, b.Family)
+			peer.refuse("peer %s does not match address_family %d; correct the entry at the provider", ip, b.Family)
 		}
 		b.PeerIPs = append(b.PeerIPs, ip)
 	}

@@ -83,4 +83,4 @@ func (r *reading) done(d device.Device, docs Documents) (device.Device, error) {
 }
 
 // ErrNoID is in the error of documents without the server's id.
-var ErrNoID = errors.New("it has no id for the server")
+var ErrNoID = errors.New("the server ID is missing")

@@ -93,7 +93,7 @@ type hostPath struct {
 func KubeVIP(spec cluster.Spec, d device.Device, routerID netip.Addr) (Document, error) {
 	address, ok := spec.Kubernetes.Endpoint.Addr()
 	if !ok {
-		return Document{}, fmt.Errorf("spec.kubernetes.endpoint is %q: kube-vip can only announce an Elastic IP, and this is not one", spec.Kubernetes.Endpoint.Address)
+		return Document{}, fmt.Errorf("spec.kubernetes.endpoint %q is not an Elastic IP: kube-vip can only announce an Elastic IP", spec.Kubernetes.Endpoint.Address)
 	}
 	sessions, err := kubeVIPSessions(d, address)
 	if err != nil {
@@ -127,10 +127,10 @@ func kubeVIPSessions(d device.Device, address netip.Addr) ([]session, error) {
 	}
 	for _, s := range sessions {
 		if s.source != sessions[0].source {
-			return nil, fmt.Errorf("the sessions of %s come from %s and %s, but kube-vip uses one source for all: write network.bgp.controlPlane: builtin", d.Hostname, sessions[0].source, s.source)
+			return nil, fmt.Errorf("the BGP sessions of %s use source addresses %s and %s, but kube-vip supports only one: set network.bgp.controlPlane: builtin", d.Hostname, sessions[0].source, s.source)
 		}
 		if strings.ContainsAny(s.password.Reveal(), ":,") {
-			return nil, errors.New("the BGP password in the metadata contains a colon or a comma, which kube-vip cannot read: change it on both ends, or write network.bgp.controlPlane: builtin")
+			return nil, errors.New("the BGP password in the metadata contains a colon or a comma, which kube-vip cannot parse: change it on both ends, or set network.bgp.controlPlane: builtin")
 		}
 	}
 	return sessions, nil

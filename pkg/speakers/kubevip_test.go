@@ -152,7 +152,7 @@ func TestKubeVIPRefused(t *testing.T) {
 		device         device.Device
 		want           string
 	}{
-		{"a name", "api.example.net:6443", server("cp1", 2, "").Device, `spec.kubernetes.endpoint is "api.example.net:6443"`},
+		{"a name", "api.example.net:6443", server("cp1", 2, "").Device, `spec.kubernetes.endpoint "api.example.net:6443" is not an Elastic IP`},
 		{"a colon in the password", "147.75.194.92:6443", server("cp1", 2, "s3:cret").Device, "the BGP password in the metadata contains a colon or a comma"},
 		{"a comma in the password", "147.75.194.92:6443", server("cp1", 2, "s3,cret").Device, "the BGP password in the metadata contains a colon or a comma"},
 		{"no router of the family", "[2604:1380:1::92]:6443", change(func(d *device.Device) { d.BGPNeighbors = d.BGPNeighbors[1:] }),
@@ -162,12 +162,12 @@ func TestKubeVIPRefused(t *testing.T) {
 			n := d.BGPNeighbors[1]
 			n.CustomerIP, n.PeerIPs = addr("10.99.20.1"), []netip.Addr{addr("169.254.255.3")}
 			d.BGPNeighbors = append(d.BGPNeighbors, n)
-		}), "come from 10.99.14.5 and 10.99.20.1, but kube-vip uses one source for all"},
+		}), "use source addresses 10.99.14.5 and 10.99.20.1, but kube-vip supports only one"},
 		{"two AS numbers", "147.75.194.92:6443", change(func(d *device.Device) {
 			n := d.BGPNeighbors[1]
 			n.CustomerAS, n.PeerIPs = 65001, []netip.Addr{addr("169.254.255.3")}
 			d.BGPNeighbors = append(d.BGPNeighbors, n)
-		}), "a speaker has one AS number"},
+		}), "a speaker supports only one AS number"},
 	} {
 		_, err := KubeVIP(vip(row.endpoint), row.device, addr("10.99.14.5"))
 		if err == nil || !strings.Contains(err.Error(), row.want) {

@@ -67,10 +67,10 @@ func sessionsOf(d device.Device, families []int) ([]session, error) {
 	all = slices.Compact(all) // the same said twice is no contradiction
 	for i, s := range all {
 		if i > 0 && all[i-1].router == s.router {
-			return nil, fmt.Errorf("the metadata of %s has the router %s twice, with different sources, AS numbers or passwords: a router accepts one session per server; correct bgp_neighbors at the provider", d.Hostname, s.router)
+			return nil, fmt.Errorf("the metadata of %s lists router %s twice, with different sources, AS numbers or passwords: a router accepts one session per server; correct bgp_neighbors at the provider", d.Hostname, s.router)
 		}
 		if s.as != all[0].as {
-			return nil, fmt.Errorf("the metadata of %s has AS %d for the router %s and AS %d for %s: a speaker has one AS number; correct bgp_neighbors at the provider", d.Hostname, all[0].as, all[0].router, s.as, s.router)
+			return nil, fmt.Errorf("the metadata of %s has local AS %d for router %s and AS %d for %s: a speaker supports only one AS number; correct bgp_neighbors at the provider", d.Hostname, all[0].as, all[0].router, s.as, s.router)
 		}
 	}
 	return all, nil
@@ -113,7 +113,7 @@ func peeringsOf(spec cluster.Spec, servers []Server) ([]peering, error) {
 	}
 	for _, f := range families {
 		if !slices.Contains(found, f) {
-			return nil, fmt.Errorf("spec.network.loadBalancer.pools has IPv%d addresses, and no IPv%d router to announce them to is in bgp_neighbors; enable BGP for that family at the provider, or remove the addresses", f, f)
+			return nil, fmt.Errorf("spec.network.loadBalancer.pools has IPv%d addresses, but bgp_neighbors has no IPv%d router to announce them to; enable BGP for that family at the provider, or remove the addresses", f, f)
 		}
 	}
 	if common, ok := commonOf(each); ok {
@@ -157,7 +157,7 @@ func asOf(peerings []peering) (uint32, error) {
 	for _, p := range peerings {
 		for _, s := range p.sessions {
 			if as != 0 && s.as != as {
-				return 0, fmt.Errorf("the servers have AS %d and AS %d, and Calico's mesh between them has one: write network.bgp.services: metallb or cilium", as, s.as)
+				return 0, fmt.Errorf("the servers use AS %d and AS %d, but Calico's node mesh requires a single AS: set network.bgp.services to metallb or cilium", as, s.as)
 			}
 			as = s.as
 		}
@@ -166,7 +166,7 @@ func asOf(peerings []peering) (uint32, error) {
 }
 
 // errNoServices is said where no Services are to be announced.
-var errNoServices = errors.New("spec.network.bgp.services is none: there is nothing to render; set it to metallb, calico or cilium, and set loadBalancer.pools")
+var errNoServices = errors.New("nothing to render: spec.network.bgp.services is none; set it to metallb, calico or cilium, and set loadBalancer.pools")
 
 // Services returns the objects that make the speaker of the cluster file announce
 // the pools: on all nodes, or only on those that are no control planes where

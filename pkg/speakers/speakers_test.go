@@ -187,21 +187,21 @@ func TestRefused(t *testing.T) {
 		want string
 	}{
 		{"no services", fixture{services: "none", servers: pair()}, "spec.network.bgp.services is none"},
-		{"no servers", fixture{services: "metallb"}, "no IPv4 router to announce them to is in bgp_neighbors"},
-		{"no neighbour of the family", fixture{services: "cilium", servers: gateways(), pools: v6}, "has IPv6 addresses, and no IPv6 router"},
+		{"no servers", fixture{services: "metallb"}, "bgp_neighbors has no IPv4 router to announce them to"},
+		{"no neighbour of the family", fixture{services: "cilium", servers: gateways(), pools: v6}, "has IPv6 addresses, but bgp_neighbors has no IPv6 router"},
 		{"two sessions with a router", fixture{services: "metallb", servers: change(func(d *device.Device) {
 			n := d.BGPNeighbors[1]
 			n.PeerAS = 65531
 			d.BGPNeighbors = append(d.BGPNeighbors, n)
-		})}, "the metadata of w1 has the router 169.254.255.1 twice, with different sources, AS numbers or passwords"},
+		})}, "the metadata of w1 lists router 169.254.255.1 twice, with different sources, AS numbers or passwords"},
 		{"two AS numbers", fixture{services: "metallb", servers: change(func(d *device.Device) {
 			n := d.BGPNeighbors[1]
 			n.CustomerAS, n.PeerIPs = 65001, []netip.Addr{addr("169.254.255.3")}
 			d.BGPNeighbors = append(d.BGPNeighbors, n)
-		})}, "has AS 65000 for the router 169.254.255.1 and AS 65001 for 169.254.255.3: a speaker has one AS number; correct bgp_neighbors at the provider"},
+		})}, "has local AS 65000 for router 169.254.255.1 and AS 65001 for 169.254.255.3: a speaker supports only one AS number; correct bgp_neighbors at the provider"},
 		{"Calico and servers of two AS numbers", fixture{services: "calico", servers: append(pair(), change(func(d *device.Device) {
 			d.BGPNeighbors[1].CustomerAS = 65001
-		})...)}, "the servers have AS 65000 and AS 65001, and Calico's mesh"},
+		})...)}, "the servers use AS 65000 and AS 65001, but Calico's node mesh"},
 	} {
 		if _, err := Services(row.f.spec(), row.f.servers); err == nil || !strings.Contains(err.Error(), row.want) {
 			t.Errorf("%s: %v, want %q", row.name, err, row.want)

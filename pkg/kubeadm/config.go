@@ -65,7 +65,7 @@ type clusterConfiguration struct {
 	APIServer            apiServer       `yaml:"apiServer"`
 	ControllerManager    component       `yaml:"controllerManager,omitempty"`
 	Scheduler            component       `yaml:"scheduler,omitempty"`
-	Etcd                 etcd            `yaml:"etcd,omitempty"`
+	Etcd                 etcdSection     `yaml:"etcd,omitempty"`
 }
 
 type bootstrapToken struct {

@@ -13,27 +13,19 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// etcdClientPort is where members of etcd answer clients.
-const etcdClientPort = 2379
-
-// etcdBase is where the etcd beside an API server answers, which listens at the address
-// that the API server advertises; on lo it has 127.0.0.1 or ::1, by the family of that.
-func etcdBase(apiServer netip.Addr) string {
-	return "https://" + netip.AddrPortFrom(apiServer, etcdClientPort).String()
-}
-
 // Promoted says whether the etcd of a node votes, as the etcd of this server knows.
 func (k *Kubeadm) Promoted(ctx context.Context, node string) (bool, error) {
-	g, err := k.etcdGateway()
+	g, err := k.localEtcdClient()
 	if err != nil {
 		return false, err
 	}
-	defer g.client.CloseIdleConnections()
-	return g.voter(ctx, func(m etcdMember) bool { return m.Name == node })
+	defer g.Close()
+	return g.HasVoter(ctx, func(m etcd.Member) bool { return m.Name == node })
 }
 
 // memberPatience is for one member to say who the others are.
@@ -56,7 +48,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	client, err := k.etcdClient()
+	client, err := k.etcdHTTPClient()
 	if err != nil {
 		return false, err
 	}
@@ -64,7 +56,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	errs := []error{fmt.Errorf("no other member of etcd answers; the manifest names %s", members)}
 	for _, other := range othersIn(members, at.Addr()) {
 		one, cancel := context.WithTimeout(ctx, memberPatience)
-		votes, err := etcdGateway{client: client, base: etcdBase(other)}.voter(one, func(m etcdMember) bool { return peerAddress(m.PeerURLs) == at.Addr() })
+		votes, err := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(other)}).HasVoter(one, func(m etcd.Member) bool { return etcd.PeerAddress(m.PeerURLs) == at.Addr() })
 		cancel()
 		if err == nil {
 			return votes, nil
@@ -80,7 +72,7 @@ func othersIn(members string, own netip.Addr) []netip.Addr {
 	var others []netip.Addr
 	for _, m := range strings.Split(members, ",") {
 		_, peer, _ := strings.Cut(m, "=")
-		if at := peerAddress([]string{peer}); at.IsValid() && at != own {
+		if at := etcd.PeerAddress([]string{peer}); at.IsValid() && at != own {
 			others = append(others, at)
 		}
 	}
@@ -90,17 +82,17 @@ func othersIn(members string, own netip.Addr) []netip.Addr {
 // etcdFull asks the etcd of this server. Nobody else says it: what cannot be written is
 // not written down either, and a node stays Ready for as long.
 func (k *Kubeadm) etcdFull(ctx context.Context) bool {
-	g, err := k.etcdGateway()
+	g, err := k.localEtcdClient()
 	if err != nil {
 		return false
 	}
-	defer g.client.CloseIdleConnections()
-	_, _, full := g.health(ctx, g.base)
+	defer g.Close()
+	_, _, full := g.Health(ctx)
 	return full
 }
 
-// etcdClient has the rights of kubeadm's own health check of etcd.
-func (k *Kubeadm) etcdClient() (*http.Client, error) {
+// etcdHTTPClient has the rights of kubeadm's own health check of etcd.
+func (k *Kubeadm) etcdHTTPClient() (*http.Client, error) {
 	dir := k.path(filepath.Join(layout.KubernetesPKI, "etcd"))
 	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if err != nil {

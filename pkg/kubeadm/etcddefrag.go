@@ -39,14 +39,13 @@ func (d EtcdDefragmenter) Defragment(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer g.client.CloseIdleConnections()
+	defer g.Close()
 	if !etcdsize.QuickDefrag(s.DBSizeInUse) {
 		if err := shutDownAPIServer(ctx, d.Containers); err != nil {
 			return fmt.Errorf("shutting down the API server: %w", err)
 		}
 	}
-	g.client.Timeout = etcdsize.Timeout(time.Minute, s.DBSize)
-	return g.ask(ctx, "/v3/maintenance/defragment", struct{}{}, nil)
+	return g.Defragment(ctx, etcdsize.Timeout(time.Minute, s.DBSize))
 }
 
 // shutDownAPIServer returns when the running API server has exited. The first SIGTERM makes it

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -59,7 +60,7 @@ func newEtcdSite(t *testing.T) etcdSite {
 
 func (s etcdSite) serve(t *testing.T, i int, handler http.Handler) *httptest.Server {
 	t.Helper()
-	l, err := net.Listen("tcp", netip.AddrPortFrom(s.at[i], etcdClientPort).String())
+	l, err := net.Listen("tcp", netip.AddrPortFrom(s.at[i], etcd.ClientPort).String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +75,7 @@ func (s etcdSite) serve(t *testing.T, i int, handler http.Handler) *httptest.Ser
 type fakeEtcd struct {
 	t       *testing.T
 	id      string
-	members []etcdMember
+	members []etcd.Member
 
 	cluster     string
 	revision    int64
@@ -82,10 +83,10 @@ type fakeEtcd struct {
 	down        bool
 	size, inUse int64
 	compacted   int64
-	hashes      map[int64]etcdHash // in memory
-	records     [][2]int64         // of compact_rev_key: when it was written, and its value
-	keys        []fakeKey          // sorted
-	other       http.HandlerFunc   // for the remaining paths
+	hashes      map[int64]etcd.Hash // in memory
+	records     [][2]int64          // of compact_rev_key: when it was written, and its value
+	keys        []fakeKey           // sorted
+	other       http.HandlerFunc    // for the remaining paths
 
 	mu      sync.Mutex
 	largest int // page
@@ -101,14 +102,14 @@ type fakeKey struct {
 func (s etcdSite) fakes(t *testing.T, change func([]*fakeEtcd)) []*fakeEtcd {
 	t.Helper()
 	var all []*fakeEtcd
-	var members []etcdMember
+	var members []etcd.Member
 	for i, at := range s.at {
-		members = append(members, etcdMember{ID: strconv.Itoa(i + 1), Name: fmt.Sprint("cp", i+1), PeerURLs: []string{etcdPeer(at)}, ClientURLs: []string{etcdBase(at)}})
+		members = append(members, etcd.Member{ID: strconv.Itoa(i + 1), Name: fmt.Sprint("cp", i+1), PeerURLs: []string{etcd.PeerURL(at)}, ClientURLs: []string{etcd.ClientURL(at)}})
 	}
 	for _, m := range members {
 		all = append(all, &fakeEtcd{
 			t: t, id: m.ID, members: members, cluster: "7", revision: 350, size: 8 << 30, inUse: 6 << 30, compacted: 200,
-			hashes: map[int64]etcdHash{100: {Hash: 1, Compacted: "50"}, 200: {Hash: 2, Compacted: "100"}}, records: [][2]int64{{200, 100}, {300, 200}},
+			hashes: map[int64]etcd.Hash{100: {Hash: 1, Compacted: "50"}, 200: {Hash: 2, Compacted: "100"}}, records: [][2]int64{{200, 100}, {300, 200}},
 		})
 	}
 	change(all)
@@ -148,7 +149,7 @@ func (f *fakeEtcd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, compacted, http.StatusBadRequest)
 	case path == "maintenance/hashkv":
 		f.t.Errorf("member %s scans its database for revision %d", f.id, q.Revision)
-	case string(q.Key) == compactionKey:
+	case string(q.Key) == etcd.CompactionKey:
 		var kvs []fakeKey
 		for _, record := range f.records {
 			if q.Revision == 0 || record[0] <= q.Revision {

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/internal/etcdsize"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -81,16 +81,12 @@ func (o EtcdOrder) restore(ctx context.Context, etcdutl Etcdutl) error {
 	if has.Revision <= 0 || has.Revision >= o.Life.Revision() {
 		return fmt.Errorf("%s has revision %d, expected 1 to %d: it is empty, or of a later life", o.Database, has.Revision, o.Life.Revision()-1)
 	}
-	peer := etcdPeer(o.Life.Address)
+	peer := etcd.PeerURL(o.Life.Address)
 	_, err = etcdutl(ctx, o.Image, o.Database, "snapshot", "restore", "/etcd.db", "--data-dir", etcdRestored,
 		"--name", o.Life.Name, "--initial-cluster", o.Life.Name+"="+peer, "--initial-advertise-peer-urls", peer, "--initial-cluster-token", o.Life.Token,
 		"--bump-revision", strconv.FormatInt(o.Life.Revision()-has.Revision, 10), "--mark-compacted",
 		"--skip-hash-check="+strconv.FormatBool(o.Life.Snapshot == "")) // a member's own file has none
 	return err
-}
-
-func etcdPeer(at netip.Addr) string {
-	return "https://" + netip.AddrPortFrom(at, etcdClientPort+1).String()
 }
 
 func exists(path string) bool {

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -50,12 +51,12 @@ func startRealEtcd(t *testing.T) *realEtcd {
 func (e *realEtcd) start(i int) {
 	var peers []string
 	for n, at := range e.at {
-		peers = append(peers, fmt.Sprintf("cp%d=%s", n+1, etcdPeer(at)))
+		peers = append(peers, fmt.Sprintf("cp%d=%s", n+1, etcd.PeerURL(at)))
 	}
 	pki := e.h.root + layout.KubernetesPKI + "/etcd/"
 	args := []string{fmt.Sprint("--name=cp", i+1), fmt.Sprint("--data-dir=", e.dir, "/", i), "--unsafe-no-fsync", "--initial-cluster=" + strings.Join(peers, ","),
-		"--listen-client-urls=" + etcdBase(e.at[i]), "--advertise-client-urls=" + etcdBase(e.at[i]),
-		"--listen-peer-urls=" + etcdPeer(e.at[i]), "--initial-advertise-peer-urls=" + etcdPeer(e.at[i])}
+		"--listen-client-urls=" + etcd.ClientURL(e.at[i]), "--advertise-client-urls=" + etcd.ClientURL(e.at[i]),
+		"--listen-peer-urls=" + etcd.PeerURL(e.at[i]), "--initial-advertise-peer-urls=" + etcd.PeerURL(e.at[i])}
 	for _, side := range []string{"--", "--peer-"} {
 		args = append(args, side+"cert-file="+pki+"healthcheck-client.crt", side+"key-file="+pki+"healthcheck-client.key", side+"trusted-ca-file="+pki+"ca.crt")
 	}
@@ -81,38 +82,40 @@ func (e *realEtcd) eventually(what string, holds func() bool) {
 	}
 }
 
-func (e *realEtcd) member(i int) etcdGateway {
-	client, err := e.Kubeadm.etcdClient()
+func (e *realEtcd) member(i int) etcd.Client {
+	client, err := e.Kubeadm.etcdHTTPClient()
 	e.must(err)
 	e.t.Cleanup(client.CloseIdleConnections)
-	return etcdGateway{client, etcdBase(e.at[i])}
+	return etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(e.at[i])})
 }
 
 func (e *realEtcd) awaitLeader() {
 	for i := range e.at {
 		g := e.member(i)
-		e.eventually("a healthy member", func() bool { _, healthy, _ := g.health(e.t.Context(), g.base); return healthy })
+		e.eventually("a healthy member", func() bool { _, healthy, _ := g.Health(e.t.Context()); return healthy })
 	}
 }
 
 func (e *realEtcd) put(key string, value []byte) (revision int64) {
-	var s etcdStatus
-	e.must(e.member(0).ask(e.t.Context(), "/v3/kv/put", map[string][]byte{"key": []byte(key), "value": value}, &s))
+	var s etcd.Status
+	e.must(e.member(0).Call(e.t.Context(), "/v3/kv/put", map[string][]byte{"key": []byte(key), "value": value}, &s))
 	return s.Header.Revision
 }
 
 // compact does what an API server does every five minutes, and returns the revision for the next time.
 func (e *realEtcd) compact(revision int64) (next int64) {
-	next = e.put(compactionKey, strconv.AppendInt(nil, revision, 10))
-	e.must(e.member(0).ask(e.t.Context(), "/v3/kv/compaction", map[string]any{"revision": revision, "physical": true}, nil))
+	next = e.put(etcd.CompactionKey, strconv.AppendInt(nil, revision, 10))
+	e.must(e.member(0).Call(e.t.Context(), "/v3/kv/compaction", map[string]any{"revision": revision, "physical": true}, nil))
 	return next
 }
 
 // scans is etcd's own count, over all members.
 func (e *realEtcd) scans() (n int) {
+	client, err := e.Kubeadm.etcdHTTPClient()
+	e.must(err)
+	defer client.CloseIdleConnections()
 	for i := range e.at {
-		g := e.member(i)
-		response, err := g.client.Get(g.base + "/metrics")
+		response, err := client.Get(etcd.ClientURL(e.at[i]) + "/metrics")
 		e.must(err)
 		text, err := io.ReadAll(response.Body)
 		e.must(errors.Join(err, response.Body.Close()))
@@ -171,7 +174,7 @@ func TestRealEtcd(t *testing.T) {
 	if n := e.scans(); n != 0 {
 		t.Errorf("etcd scanned its database %d times", n)
 	}
-	e.must(e.member(0).ask(ctx, "/v3/maintenance/hashkv", struct{}{}, nil))
+	e.must(e.member(0).Call(ctx, "/v3/maintenance/hashkv", struct{}{}, nil))
 	if n := e.scans(); n != 1 {
 		t.Errorf("the metric counts one scan as %d", n)
 	}
@@ -190,10 +193,10 @@ func TestRealEtcd(t *testing.T) {
 		t.Error("the snapshot does not match its checksum")
 	}
 
-	e.must(e.member(0).ask(ctx, "/v3/kv/deleterange", map[string][]byte{"key": []byte("/registry/pods/"), "range_end": []byte("/registry/pods0")}, nil))
+	e.must(e.member(0).Call(ctx, "/v3/kv/deleterange", map[string][]byte{"key": []byte("/registry/pods/"), "range_end": []byte("/registry/pods0")}, nil))
 	e.compact(e.put("after", nil))
 	e.must(EtcdDefragmenter{Kubeadm: e.Kubeadm}.Defragment(ctx))
-	if all := e.AskWithin(ctx, time.Minute, e.at...); all[0].Size > all[1].Size/4 || all[0].SizeInUse == 0 || all[0].Quota != etcdDefaultQuota {
+	if all := e.AskWithin(ctx, time.Minute, e.at...); all[0].Size > all[1].Size/4 || all[0].SizeInUse == 0 || all[0].Quota != etcd.DefaultQuota {
 		t.Errorf("only cp1 should have shrunk: %+v", all)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -74,20 +75,20 @@ func (e EtcdData) Hold() error {
 // until it succeeds: the list of members says how far it is.
 func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) error {
 	k := e.Kubeadm
-	client, err := k.etcdClient()
+	client, err := k.etcdHTTPClient()
 	if err != nil {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	g := etcdGateway{client, etcdBase(through)}
-	members, err := g.list(ctx, true)
+	g := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(through)})
+	members, err := g.List(ctx, true)
 	if err != nil {
 		return err
 	}
-	var own etcdMember
+	var own etcd.Member
 	var others []string
 	for _, m := range members {
-		if peerAddress(m.PeerURLs) == n.Private {
+		if etcd.PeerAddress(m.PeerURLs) == n.Private {
 			own = m
 			continue
 		}
@@ -103,7 +104,7 @@ func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) e
 		return fmt.Errorf("it was removed from etcd while it caught up: move %s/member away", layout.EtcdData)
 	}
 	if own.IsLearner {
-		if err := g.ask(ctx, "/v3/cluster/member/promote", map[string]string{"ID": own.ID}, nil); err != nil {
+		if err := g.Promote(ctx, own.ID); err != nil {
 			return err
 		}
 	}
@@ -112,10 +113,10 @@ func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) e
 
 // learn replaces the member that this server was by a learner, and lets that start. It always
 // returns an error, as a learner is not there yet.
-func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n plan.Node, others []string) error {
+func (e EtcdData) learn(ctx context.Context, g etcd.Client, own etcd.Member, n plan.Node, others []string) error {
 	k := e.Kubeadm
 	if own.Name != "" { // it has run before
-		if err := g.ask(ctx, "/v3/cluster/member/remove", map[string]string{"ID": own.ID}, nil); err != nil {
+		if err := g.RemoveOnce(ctx, own.ID); err != nil {
 			return err
 		}
 	}
@@ -123,7 +124,7 @@ func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n pl
 		if err := k.Journal.Start(StepEtcdRejoin); err != nil {
 			return err
 		}
-		if err := g.ask(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{etcdPeer(n.Private)}, "isLearner": true}, nil); err != nil {
+		if err := g.AddLearner(ctx, n.Private); err != nil {
 			return err
 		}
 	}

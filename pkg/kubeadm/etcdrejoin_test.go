@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -28,7 +29,7 @@ func (s etcdSite) leaveEtcdManifest() {
   volumes:
   - hostPath:
       path: /var/lib/etcd
-`, etcdPeer(s.at[0])))
+`, etcd.PeerURL(s.at[0])))
 }
 
 // Rejoin must replace only its own member, once, wherever an answer is lost.
@@ -39,11 +40,11 @@ func TestRejoin(t *testing.T) {
 			s.leaveEtcdManifest()
 			var mu sync.Mutex
 			var did []string
-			members := []etcdMember{{ID: "1", Name: "cp1", PeerURLs: []string{etcdPeer(s.at[0])}}, {ID: "2", Name: "cp2", PeerURLs: []string{etcdPeer(s.at[1])}}}
+			members := []etcd.Member{{ID: "1", Name: "cp1", PeerURLs: []string{etcd.PeerURL(s.at[0])}}, {ID: "2", Name: "cp2", PeerURLs: []string{etcd.PeerURL(s.at[1])}}}
 			s.serve(t, 1, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				mu.Lock()
 				defer mu.Unlock()
-				var q etcdMember
+				var q etcd.Member
 				json.NewDecoder(r.Body).Decode(&q)
 				step := path.Base(r.URL.Path)
 				switch step {
@@ -51,9 +52,9 @@ func TestRejoin(t *testing.T) {
 					json.NewEncoder(w).Encode(map[string]any{"members": members})
 					return
 				case "remove":
-					members = slices.DeleteFunc(members, func(m etcdMember) bool { return m.ID == q.ID })
+					members = slices.DeleteFunc(members, func(m etcd.Member) bool { return m.ID == q.ID })
 				case "add":
-					members = append(members, etcdMember{ID: "9", PeerURLs: q.PeerURLs, IsLearner: q.IsLearner})
+					members = append(members, etcd.Member{ID: "9", PeerURLs: q.PeerURLs, IsLearner: q.IsLearner})
 				case "promote":
 					members[len(members)-1].IsLearner = false
 				}
@@ -71,7 +72,7 @@ func TestRejoin(t *testing.T) {
 				}
 			}
 			manifest, _ := os.ReadFile(s.h.root + etcdManifest)
-			for _, want := range []string{"--initial-cluster=cp2=" + etcdPeer(s.at[1]) + ",cp1=" + etcdPeer(s.at[0]), "--initial-cluster-state=existing"} {
+			for _, want := range []string{"--initial-cluster=cp2=" + etcd.PeerURL(s.at[1]) + ",cp1=" + etcd.PeerURL(s.at[0]), "--initial-cluster-state=existing"} {
 				if !strings.Contains(string(manifest), want) {
 					t.Errorf("the manifest lacks %s:\n%s", want, manifest)
 				}

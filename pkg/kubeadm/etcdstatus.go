@@ -1,22 +1,18 @@
 package kubeadm
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -28,7 +24,7 @@ func (e EtcdData) Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus
 // AskWithin is Ask where a slow member must not be taken for a dead one.
 func (e EtcdData) AskWithin(ctx context.Context, patience time.Duration, at ...netip.Addr) []member.EtcdStatus {
 	all := make([]member.EtcdStatus, len(at))
-	client, err := e.Kubeadm.etcdClient()
+	client, err := e.Kubeadm.etcdHTTPClient()
 	if err != nil {
 		return all
 	}
@@ -37,26 +33,10 @@ func (e EtcdData) AskWithin(ctx context.Context, patience time.Duration, at ...n
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range at {
-		asking.Go(func() { all[i] = etcdGateway{client, etcdBase(at[i])}.look(ctx) })
+		asking.Go(func() { all[i] = etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(at[i])}).MemberStatus(ctx) })
 	}
 	asking.Wait()
 	return all
-}
-
-func (g etcdGateway) look(ctx context.Context) member.EtcdStatus {
-	var s etcdStatus
-	if err := g.ask(ctx, "/v3/maintenance/status", struct{}{}, &s); err != nil {
-		return member.EtcdStatus{Down: errors.Is(err, syscall.ECONNREFUSED)}
-	}
-	out := member.EtcdStatus{Cluster: s.Header.Cluster, Leader: s.Leader != "" && s.Leader != "0", Revision: s.Header.Revision, Index: s.Index, Full: strings.Contains(strings.Join(s.Errors, " "), "NOSPACE")}
-	out.Size, out.SizeInUse, out.Quota = s.DBSize, s.DBSizeInUse, max(0, cmp.Or(s.Quota, etcdDefaultQuota)) // negative: no quota
-	members, _ := g.list(ctx, false)                                                                        // a learner lists none
-	for _, m := range members {
-		if !m.IsLearner {
-			out.Voters = append(out.Voters, member.EtcdVoter{Name: m.Name, Address: peerAddress(m.PeerURLs)})
-		}
-	}
-	return out
 }
 
 // Differs says why this member's data is of no use beside that of the other control planes, ""
@@ -85,17 +65,17 @@ func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Ad
 }
 
 func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Addr) string {
-	client, err := e.Kubeadm.etcdClient()
+	client, err := e.Kubeadm.etcdHTTPClient()
 	if err != nil {
 		return ""
 	}
 	defer client.CloseIdleConnections()
 	var bases []string
 	for _, at := range others {
-		bases = append(bases, etcdBase(at))
+		bases = append(bases, etcd.ClientURL(at))
 	}
-	mine, hashes := etcdGateway{client, etcdBase(own)}.compactionHashes(ctx, bases)
-	theirs, ok := agreedOn(hashes, func(h etcdHash) (etcdHash, bool) { return h, h.comparableTo(mine) })
+	mine, hashes := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(own)}).CompactionHashes(ctx, bases)
+	theirs, ok := agreedOn(hashes, func(h etcd.Hash) (etcd.Hash, bool) { return h, h.ComparableTo(mine) })
 	if !ok || mine == theirs {
 		return ""
 	}
@@ -147,17 +127,10 @@ func (k *Kubeadm) etcdDamage() string {
 	return ""
 }
 
-// Limits of Changed. etcd loads the values of a page even if it returns only keys.
-const (
-	changedTimeout   = 20 * time.Second // the count is advice, and must not hold up a restore
-	changedPageBytes = 16 << 20
-	changedFirstPage = 10
-	changedLongPage  = 5000
-)
+const changedTimeout = 20 * time.Second // the count is advice, and must not hold up a restore
 
 // Changed counts the objects that this member has of later revisions, but for those that change
-// all the time. It needs no leader. The agent filters: with min_mod_revision etcd would ignore
-// the limit, and load the whole keyspace for every page.
+// all the time. It needs no leader.
 func (e EtcdData) Changed(ctx context.Context, since int64) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, changedTimeout)
 	defer cancel()
@@ -165,24 +138,6 @@ func (e EtcdData) Changed(ctx context.Context, since int64) (n int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	defer g.client.CloseIdleConnections()
-	var keys int64
-	for from, limit := []byte("/registry/"), int64(changedFirstPage); ; {
-		var page etcdRange
-		if err := g.ask(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": limit}, &page); err != nil {
-			return 0, err
-		}
-		for _, kv := range page.KVs {
-			from = slices.Concat(kv.Key, []byte{0})
-			kind, _, _ := strings.Cut(strings.TrimPrefix(string(kv.Key), "/registry/"), "/")
-			if kv.Modified > since && kind != "events" && kind != "leases" && kind != "masterleases" {
-				n++
-			}
-		}
-		if !page.More {
-			return n, nil
-		}
-		keys = max(keys, page.Count)
-		limit = min(max(changedPageBytes*keys/max(s.DBSizeInUse, 1), changedFirstPage), changedLongPage)
-	}
+	defer g.Close()
+	return g.CountChanged(ctx, since, s.DBSizeInUse)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 )
 
 const (
@@ -30,7 +31,7 @@ func leaveEtcdLog(t *testing.T, h *host, path, text string, after time.Duration)
 func TestEtcdComparison(t *testing.T) {
 	type all = []*fakeEtcd
 	corrupt := func(f *fakeEtcd, hash uint32) {
-		f.hashes[100], f.hashes[200] = etcdHash{Hash: hash, Compacted: "50"}, etcdHash{Hash: hash, Compacted: "100"}
+		f.hashes[100], f.hashes[200] = etcd.Hash{Hash: hash, Compacted: "50"}, etcd.Hash{Hash: hash, Compacted: "100"}
 	}
 	each := func(change func(*fakeEtcd)) func(all) {
 		return func(m all) {
@@ -58,7 +59,7 @@ func TestEtcdComparison(t *testing.T) {
 		{"compacted by hand", each(func(f *fakeEtcd) { f.compacted = 340 }), "", "200 []"},
 		{"never compacted", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, nil }), "", "0 []"},
 		{"the API server's first round", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, [][2]int64{{300, 0}} }), "", "0 []"},
-		{"hashes of other ranges", func(m all) { m[0].hashes[100] = etcdHash{Hash: 9, Compacted: "60"} }, "", "0 []"},
+		{"hashes of other ranges", func(m all) { m[0].hashes[100] = etcd.Hash{Hash: 9, Compacted: "60"} }, "", "0 []"},
 		{"another cluster", func(m all) { m[0].cluster = "8" }, "it is of etcd cluster 8", "100 []"},
 		{"the others have no leader", func(m all) { m[0].cluster, m[1].leaderless = "8", true }, "", "100 []"},
 		{"cp1 was restored", func(m all) { m[0].cluster, m[0].revision = "8", election.Life{Number: 1}.Revision() }, "", "100 []"},

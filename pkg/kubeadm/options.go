@@ -26,7 +26,7 @@ type volume struct {
 	PathType  string `yaml:"pathType,omitempty"`
 }
 
-type etcd struct {
+type etcdSection struct {
 	Local localEtcd `yaml:"local,omitempty"`
 }
 
@@ -34,7 +34,7 @@ type localEtcd struct {
 	ExtraArgs []arg `yaml:"extraArgs,omitempty"`
 }
 
-func etcdOptions(o cluster.EtcdOptions) etcd { return etcd{localEtcd{args(o.ExtraArgs)}} }
+func etcdOptions(o cluster.EtcdOptions) etcdSection { return etcdSection{localEtcd{args(o.ExtraArgs)}} }
 
 func args(extra []cluster.ExtraArg) []arg {
 	var out []arg

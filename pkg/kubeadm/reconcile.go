@@ -130,38 +130,18 @@ func (r Restorer) withChangesSince(life election.Life) edit {
 // Reopen undoes what else the restored data has rewound: a NOSPACE alarm that was active, and the
 // CA certificates that joining servers and a renewal read from ConfigMaps.
 func (r Restorer) Reopen(ctx context.Context, life election.Life) (renewedCAs []byte, err error) {
-	g, err := r.Kubeadm.etcdGateway()
+	g, err := r.Kubeadm.localEtcdClient()
 	if err != nil {
 		return nil, err
 	}
-	defer g.client.CloseIdleConnections()
-	if err := g.clearRestoredAlarms(ctx); err != nil {
+	defer g.Close()
+	if err := g.ClearNoSpaceAlarms(ctx); err != nil {
 		return nil, err
 	}
 	if renewedCAs, err = r.renewedCAs(life); err != nil || renewedCAs == nil {
 		return nil, err
 	}
 	return renewedCAs, CARenewal{Kubeadm: r.Kubeadm}.publish(ctx)
-}
-
-// clearRestoredAlarms disarms NOSPACE. Alarms are part of the database, so they outlive the members
-// that raised them. etcd raises a new one if it is still full.
-func (g etcdGateway) clearRestoredAlarms(ctx context.Context) error {
-	const path = "/v3/maintenance/alarm"
-	var active struct{ Alarms []map[string]string }
-	if err := g.ask(ctx, path, map[string]string{"action": "GET"}, &active); err != nil {
-		return err
-	}
-	for _, alarm := range active.Alarms {
-		if alarm["alarm"] != "NOSPACE" {
-			continue
-		}
-		alarm["action"] = "DEACTIVATE"
-		if err := g.ask(ctx, path, alarm, nil); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // renewedCAs returns this server's CA certificates if they were renewed after the snapshot.

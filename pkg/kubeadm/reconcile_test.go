@@ -20,6 +20,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -324,11 +325,11 @@ func TestRestoredAlarmIsCleared(t *testing.T) {
 		t.Skip("it starts etcd twice")
 	}
 	bin, dir := filepath.Dir(real(t)), t.TempDir()
-	g := etcdGateway{base: "http://etcd", client: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	g := etcd.New(etcd.Deps{URL: "http://etcd", HTTP: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", dir+"/client:1")
-	}}}}
+	}}}})
 	put := func() error {
-		return g.ask(t.Context(), "/v3/kv/put", map[string][]byte{"key": {1}, "value": {1}}, nil)
+		return g.Call(t.Context(), "/v3/kv/put", map[string][]byte{"key": {1}, "value": {1}}, nil)
 	}
 	start := func(data string) (stop func()) {
 		cmd := exec.CommandContext(t.Context(), bin+"/etcd", "--data-dir="+data, "--listen-client-urls=unix://client:1", "--advertise-client-urls=unix://client:1", "--listen-peer-urls=unix://peer:1")
@@ -336,17 +337,19 @@ func TestRestoredAlarmIsCleared(t *testing.T) {
 		noError(t, cmd.Start())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		noError(t, awaitSteady(ctx, 0, func(ctx context.Context) error { return g.ask(ctx, "/v3/kv/range", map[string][]byte{"key": {1}}, nil) }))
+		noError(t, awaitSteady(ctx, 0, func(ctx context.Context) error {
+			return g.Call(ctx, "/v3/kv/range", map[string][]byte{"key": {1}}, nil)
+		}))
 		return func() { cmd.Process.Signal(os.Interrupt); cmd.Wait() }
 	}
 	stop := start("full")
-	noError(t, g.ask(t.Context(), "/v3/maintenance/alarm", map[string]string{"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": "18446744073709551000"}, nil))
+	noError(t, g.Call(t.Context(), "/v3/maintenance/alarm", map[string]string{"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": "18446744073709551000"}, nil))
 	stop()
 	noError(t, exec.Command(bin+"/etcdutl", "snapshot", "restore", dir+"/full/member/snap/db", "--skip-hash-check", "--data-dir", dir+"/restored").Run())
 	defer start("restored")()
 	if err := put(); err == nil || !strings.Contains(err.Error(), "space exceeded") {
 		t.Fatalf("before the alarm is cleared: %v", err)
 	}
-	noError(t, g.clearRestoredAlarms(t.Context()))
+	noError(t, g.ClearNoSpaceAlarms(t.Context()))
 	noError(t, put())
 }

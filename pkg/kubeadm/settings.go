@@ -13,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -195,5 +196,5 @@ func backendQuota(values []string) int64 {
 	if bytes < 0 {
 		return 1 << 62 // disabled
 	}
-	return cmp.Or(bytes, etcdDefaultQuota)
+	return cmp.Or(bytes, etcd.DefaultQuota)
 }

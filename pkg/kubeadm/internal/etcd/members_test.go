@@ -1,4 +1,4 @@
-package kubeadm
+package etcd
 
 import (
 	"encoding/json"
@@ -17,7 +17,7 @@ import (
 )
 
 // etcdFake is the gateway of three members: cp2 is ill, the third never started.
-func etcdFake(t *testing.T, answerLost, noLeader bool) (etcdGateway, *[]string) {
+func etcdFake(t *testing.T, answerLost, noLeader bool) (Client, *[]string) {
 	t.Helper()
 	members := []string{"1", "18446744073709551615", "3"}
 	mux := http.NewServeMux()
@@ -66,12 +66,12 @@ func etcdFake(t *testing.T, answerLost, noLeader bool) (etcdGateway, *[]string) 
 		w.WriteHeader(http.StatusServiceUnavailable)
 		fmt.Fprint(w, `{"health":"false","reason":"ALARM NOSPACE"}`) // etcd 3.6
 	})
-	return etcdGateway{client: server.Client(), base: server.URL}, &members
+	return Client{client: server.Client(), base: server.URL}, &members
 }
 
 func TestEtcdMembers(t *testing.T) {
 	g, _ := etcdFake(t, false, false)
-	got, err := g.members(t.Context())
+	got, err := g.Members(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func TestEtcdLearners(t *testing.T) {
 	g, _ := etcdFake(t, false, false)
 	asked := 0
 	ctx := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GetConn: func(string) { asked++ }})
-	got, err := g.learners(ctx)
+	got, err := g.Learners(ctx)
 	if want := []plan.EtcdMember{{ID: 3, Address: netip.MustParseAddr("10.0.0.3"), Learner: true}}; err != nil || !slices.Equal(got, want) || asked != 1 {
 		t.Errorf("got %v, %v after %d requests; want %v after one", got, err, asked, want)
 	}
@@ -101,18 +101,18 @@ func TestEtcdLearners(t *testing.T) {
 func TestEtcdHas(t *testing.T) {
 	g, _ := etcdFake(t, false, false)
 	for address, want := range map[string]bool{"10.0.0.1": true, "fd00::2": true, "10.0.0.3": true, "10.0.0.4": false} {
-		if got, err := g.has(t.Context(), "cp9", netip.MustParseAddr(address)); err != nil || got != want {
+		if got, err := g.HasMember(t.Context(), "cp9", netip.MustParseAddr(address)); err != nil || got != want {
 			t.Errorf("%s: %v, %v, want %v", address, got, err, want)
 		}
 	}
-	if got, err := g.has(t.Context(), "cp2", netip.MustParseAddr("10.0.0.4")); err != nil || !got {
+	if got, err := g.HasMember(t.Context(), "cp2", netip.MustParseAddr("10.0.0.4")); err != nil || !got {
 		t.Errorf("by its name, at another address: %v, %v", got, err)
 	}
 	g, _ = etcdFake(t, false, true)
-	if _, err := g.has(t.Context(), "cp9", netip.MustParseAddr("10.0.0.4")); err == nil || !strings.Contains(err.Error(), "no leader") {
+	if _, err := g.HasMember(t.Context(), "cp9", netip.MustParseAddr("10.0.0.4")); err == nil || !strings.Contains(err.Error(), "no leader") {
 		t.Errorf("without a majority: %v", err)
 	}
-	if members, err := g.members(t.Context()); err != nil || len(members) != 3 {
+	if members, err := g.Members(t.Context()); err != nil || len(members) != 3 {
 		t.Errorf("the list of this member, without a majority: %v, %v", members, err)
 	}
 }
@@ -121,12 +121,44 @@ func TestRemoveEtcdMember(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		g, members := etcdFake(t, lost, false)
 		for range 2 { // again: it is gone
-			if err := g.remove(t.Context(), 1<<64-1); err != nil {
+			if err := g.Remove(t.Context(), 1<<64-1); err != nil {
 				t.Errorf("answer lost %v: %v", lost, err)
 			}
 		}
 		if diff := cmp.Diff([]string{"1", "3"}, *members); diff != "" {
 			t.Errorf("answer lost %v: members (-want +got):\n%s", lost, diff)
 		}
+	}
+}
+
+func TestVoter(t *testing.T) {
+	for _, c := range []struct {
+		name, members string
+		status        int
+		want, fails   bool
+	}{
+		{"voter", `[{"ID":"1","name":"cp1"},{"ID":"2","name":"cp2"}]`, 200, true, false},
+		{"promoted, and has no name yet", `[{"ID":"1","name":"cp1"},{"ID":"2","peerURLs":["https://10.0.0.2:2380"]}]`, 200, true, false},
+		{"learner", `[{"ID":"1","name":"cp1"},{"ID":"2","name":"cp2","isLearner":true}]`, 200, false, false},
+		{"added, not started", `[{"ID":"1","name":"cp1"},{"ID":"2","peerURLs":["https://10.0.0.2:2380"],"isLearner":true}]`, 200, false, false},
+		{"not a member", `[{"ID":"1","name":"cp1"}]`, 200, false, false},
+		{"a learner refuses", `[]`, 503, false, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.Method != http.MethodPost || r.URL.Path != "/v3/cluster/member/list" {
+					t.Errorf("%s %s, expected POST of a question for the members", r.Method, r.URL.Path)
+				}
+				w.WriteHeader(c.status)
+				fmt.Fprintf(w, `{"header":{"cluster_id":"1"},"members":%s}`, c.members)
+			}))
+			defer server.Close()
+			got, err := Client{client: server.Client(), base: server.URL}.HasVoter(t.Context(), func(m Member) bool {
+				return m.Name == "cp2" || PeerAddress(m.PeerURLs) == netip.MustParseAddr("10.0.0.2")
+			})
+			if got != c.want || (err != nil) != c.fails {
+				t.Errorf("got %v, %v; expected %v, error %v", got, err, c.want, c.fails)
+			}
+		})
 	}
 }

@@ -59,7 +59,7 @@ func TestApproveJoins(t *testing.T) {
 		request("no-pem", func(r *signingRequest) { r.Spec.Request = []byte("x") }, nil),
 		request("for-nobody", func(r *signingRequest) { r.Spec.Username = "system:bootstrap:nobody" }, nil),
 		request("expired", func(r *signingRequest) { r.Spec.Username = "system:bootstrap:ghijkl" }, nil),
-		request("of-kubeadm", func(r *signingRequest) { r.Spec.Groups = []string{tokenGroup} }, nil),
+		request("of-kubeadm", func(r *signingRequest) { r.Spec.Groups = []string{"system:bootstrappers:kubeadm:default-node-token"} }, nil),
 		request("answered", func(r *signingRequest) { r.Status.Conditions = make([]struct{}, 1) }, nil),
 		request("another-signer", func(r *signingRequest) { r.Spec.SignerName = "kubernetes.io/kube-apiserver-client" }, nil),
 		request("of-a-node", func(r *signingRequest) { r.Spec.Username = "system:node:w1" }, nil),

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 )
 
 // bundle is how authorities travel from one control plane's agent to another,
@@ -68,7 +69,7 @@ func Unbundle(data []byte) (Authorities, error) {
 		return Authorities{}, fmt.Errorf("decoding the certificate authorities: %w", err)
 	}
 	for name := range b.Options {
-		if !slices.Contains(optionNames, name) {
+		if !slices.Contains(config.APIServerFileNames, name) {
 			return Authorities{}, fmt.Errorf("decoding the certificate authorities: another control plane has a file %q for its API server, which this agent does not know: upgrade it", name)
 		}
 	}

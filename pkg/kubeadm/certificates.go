@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -135,11 +136,11 @@ func (c *Certificates) Renew(ctx context.Context, n plan.Node) error {
 	if err != nil {
 		return err
 	}
-	config, err := renewalConfig(version, n, plan.CertificateLife(before.Made))
+	file, err := config.Renewal(version, n, plan.CertificateLife(before.Made))
 	if err != nil {
 		return err
 	}
-	if err := c.put(layout.CertsConfig, config, 0o600); err != nil {
+	if err := c.put(layout.CertsConfig, file, 0o600); err != nil {
 		return err
 	}
 	if err := c.keepFormer(); err != nil {
@@ -163,36 +164,6 @@ func (c *Certificates) Renew(ctx context.Context, n plan.Node) error {
 		return fmt.Errorf("kubeadm succeeded, but the certificate in %s still ends at %s; journalctl -u kubeadm-certs shows what it did", is.Name, is.Until.Format(time.RFC3339))
 	}
 	return nil
-}
-
-// renewalConfiguration and renewalCluster are the part of kubeadm's configuration that
-// its certs renew goes by; without one it takes its defaults when no API server answers,
-// with RSA keys.
-type renewalConfiguration struct {
-	APIVersion       string `yaml:"apiVersion"`
-	Kind             string `yaml:"kind"`
-	NodeRegistration struct {
-		Name      string `yaml:"name"`
-		CRISocket string `yaml:"criSocket"`
-	} `yaml:"nodeRegistration"`
-	LocalAPIEndpoint apiEndpoint `yaml:"localAPIEndpoint"`
-}
-
-type renewalCluster struct {
-	APIVersion                string `yaml:"apiVersion"`
-	Kind                      string `yaml:"kind"`
-	KubernetesVersion         string `yaml:"kubernetesVersion"`
-	EncryptionAlgorithm       string `yaml:"encryptionAlgorithm"`
-	CertificateValidityPeriod string `yaml:"certificateValidityPeriod"`
-}
-
-func renewalConfig(version string, n plan.Node, life time.Duration) ([]byte, error) {
-	server := renewalConfiguration{APIVersion: apiVersion, Kind: "InitConfiguration", LocalAPIEndpoint: apiEndpoint{AdvertiseAddress: n.Private, BindPort: plan.APIServerPort}}
-	server.NodeRegistration.Name, server.NodeRegistration.CRISocket = n.Name, criSocket
-	return documents(server, renewalCluster{
-		APIVersion: apiVersion, Kind: "ClusterConfiguration", KubernetesVersion: version,
-		EncryptionAlgorithm: "ECDSA-P256", CertificateValidityPeriod: life.Round(time.Second).String(),
-	})
 }
 
 // Outdated names the components that run with a certificate of which their kubeconfig

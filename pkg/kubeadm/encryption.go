@@ -13,13 +13,10 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 )
-
-// encryptionFlags have an API server encrypt Secrets. The file lies in a directory that
-// kubeadm gives to every API server, and that kubeadm reset empties.
-var encryptionFlags = []arg{{encryption.ConfigFlag, layout.Encryption}, {encryption.ReloadFlag, "true"}}
 
 // makeEncryption makes the first key of a cluster that forms. What an unfinished run of
 // kubeadm left may have Secrets of the key that is there.
@@ -72,7 +69,7 @@ func (k *Kubeadm) EncryptionKeys() (keys encryption.Keys, serves bool, err error
 	if err != nil {
 		return keys, false, fmt.Errorf("reading how the API server runs: %w", err)
 	}
-	file, err := argumentOf(manifest, encryption.ConfigFlag)
+	file, err := config.FlagValue(manifest, encryption.ConfigFlag)
 	switch {
 	case err != nil || file == "":
 		return keys, true, err
@@ -92,7 +89,9 @@ func (k *Kubeadm) SetEncryptionKeys(ctx context.Context, keys encryption.Keys) e
 		return fmt.Errorf("reading how the API server runs: %w", err)
 	}
 	// Every time, because a restore may have removed the flags; first, while the API server answers.
-	share := func(configuration *yaml.Node) (bool, error) { return withExtraArgs(configuration, encryptionFlags) }
+	share := func(configuration *yaml.Node) (bool, error) {
+		return config.AddAPIServerFlags(configuration, config.EncryptionFlags)
+	}
 	if err := k.reconfigure(ctx, share); err != nil {
 		return err
 	}
@@ -116,17 +115,17 @@ func (k *Kubeadm) enableEncryption() error {
 
 // withEncryption returns the manifest with muster's flags, or nil if it already has a provider.
 func withEncryption(manifest []byte) ([]byte, error) {
-	if file, err := argumentOf(manifest, encryption.ConfigFlag); err != nil || file != "" {
+	if file, err := config.FlagValue(manifest, encryption.ConfigFlag); err != nil || file != "" {
 		return nil, err
 	}
-	return withArguments(manifest, encryptionFlags)
+	return config.SetFlags(manifest, config.EncryptionFlags)
 }
 
 // keepingEncryption returns a former manifest of the API server with the flags for keys that this
 // server got since. It leaves them out if the current manifest is intact and does without them.
 func (k *Kubeadm) keepingEncryption(former []byte) []byte {
 	current, _ := os.ReadFile(k.path(layout.APIServer)) // kubeadm may have moved it away
-	if file, err := argumentOf(current, encryption.ConfigFlag); err == nil && file != layout.Encryption || !exists(k.path(layout.Encryption)) {
+	if file, err := config.FlagValue(current, encryption.ConfigFlag); err == nil && file != layout.Encryption || !exists(k.path(layout.Encryption)) {
 		return former
 	}
 	if with, err := withEncryption(former); err == nil && with != nil {

@@ -14,6 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 	standin "github.com/mustermetal/muster/test/kubeapi"
@@ -125,7 +126,7 @@ func TestSetEncryptionKeys(t *testing.T) {
 	h.node()
 	h.leave(layout.KubernetesPKI+"/ca.crt", "x")
 	h.leave(layout.APIServer, oldManifest)
-	if _, err := k.WriteConfigMap(t.Context(), configurationMap, map[string]string{configurationKey: oldConfiguration}, ""); err != nil {
+	if _, err := k.WriteConfigMap(t.Context(), configurationMap, map[string]string{config.ClusterKind: oldConfiguration}, ""); err != nil {
 		t.Fatal(err)
 	}
 	if keys, serves, err := k.EncryptionKeys(); !serves || err != nil || !keys.None() {
@@ -139,8 +140,8 @@ func TestSetEncryptionKeys(t *testing.T) {
 		if manifest := h.read(layout.APIServer); !strings.HasSuffix(manifest, newManifest) {
 			t.Errorf("the API server runs by\n%s", manifest)
 		}
-		if data, _, err := k.ConfigMap(t.Context(), configurationMap); err != nil || data[configurationKey] != newConfiguration {
-			t.Errorf("later ones run by %v\n%s", err, data[configurationKey])
+		if data, _, err := k.ConfigMap(t.Context(), configurationMap); err != nil || data[config.ClusterKind] != newConfiguration {
+			t.Errorf("later ones run by %v\n%s", err, data[config.ClusterKind])
 		}
 		if keys, serves, err := k.EncryptionKeys(); !serves || err != nil || !keys.Equal(given) {
 			t.Errorf("%v, %t, %v, want %v", keys, serves, err, given)
@@ -168,7 +169,9 @@ func TestWithExtraArgs(t *testing.T) {
 		"a former one": {"apiServer:\n  extraArgs: {a: b}\n", "apiServer.extraArgs is not a list"},
 		"nothing":      {"", "it has no ClusterConfiguration"},
 	} {
-		got, err := edited([]byte(row.configuration), func(c *yaml.Node) (bool, error) { return withExtraArgs(c, []arg{{"a", "b"}}) })
+		got, err := config.Apply([]byte(row.configuration), func(c *yaml.Node) (bool, error) {
+			return config.AddAPIServerFlags(c, []config.Arg{{Name: "a", Value: "b"}})
+		})
 		if string(got) != row.want && (err == nil || !strings.Contains(err.Error(), row.want)) {
 			t.Errorf("%s: %v\n%s\nwant\n%s", name, err, got, row.want)
 		}

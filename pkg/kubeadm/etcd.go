@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -44,7 +45,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("finding the members of etcd: %w", err)
 	}
-	members, err := argumentOf(manifest, "initial-cluster")
+	members, err := config.FlagValue(manifest, "initial-cluster")
 	if err != nil {
 		return false, err
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -28,8 +29,8 @@ func EtcdEmpty(root string) bool {
 
 func etcdInPlace(root string) bool {
 	manifest, _ := os.ReadFile(filepath.Join(root, etcdManifest)) // without one it names no directory
-	data, _ := argumentOf(manifest, "data-dir")
-	log, _ := argumentOf(manifest, "wal-dir")
+	data, _ := config.FlagValue(manifest, "data-dir")
+	log, _ := config.FlagValue(manifest, "wal-dir")
 	return data == layout.EtcdData && log == "" && strings.Contains(string(manifest), etcdVolume)
 }
 
@@ -41,14 +42,17 @@ func (k *Kubeadm) joinsOnly(others ...string) (changed bool, err error) {
 		return false, err
 	}
 	is := func(name string) string {
-		value, _ := argumentOf(manifest, name) // withArguments has the error
+		value, _ := config.FlagValue(manifest, name) // SetFlags has the error
 		return value
 	}
-	args := []arg{{"initial-cluster", strings.Join(append(others, is("name")+"="+is("initial-advertise-peer-urls")), ",")}, {"initial-cluster-state", "existing"}}
-	if !slices.ContainsFunc(args, func(a arg) bool { return is(a.Name) != a.Value }) {
+	args := []config.Arg{
+		{Name: "initial-cluster", Value: strings.Join(append(others, is("name")+"="+is("initial-advertise-peer-urls")), ",")},
+		{Name: "initial-cluster-state", Value: "existing"},
+	}
+	if !slices.ContainsFunc(args, func(a config.Arg) bool { return is(a.Name) != a.Value }) {
 		return false, nil
 	}
-	if manifest, err = withArguments(manifest, args); err != nil {
+	if manifest, err = config.SetFlags(manifest, args); err != nil {
 		return false, err
 	}
 	return true, k.put(etcdManifest, manifest, 0o600)

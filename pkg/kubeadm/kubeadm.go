@@ -213,14 +213,14 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		if err := k.clear(ctx, r); err != nil {
 			return err
 		}
-		config, err := r.prepare()
+		data, err := r.prepare()
 		if err != nil {
 			return err
 		}
 		if err := k.Journal.Start(r.journal); err != nil {
 			return err
 		}
-		if err := k.put(r.file, config, 0o600); err != nil {
+		if err := k.put(r.file, data, 0o600); err != nil {
 			return err
 		}
 		// kubeadm writes etcd's manifest, gives etcd its vote, and goes on; the kubelet
@@ -372,8 +372,8 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 }
 
 // removeSecrets takes away the files that hold a bootstrap token.
-func (k *Kubeadm) removeSecrets(config string) error {
-	for _, p := range []string{config, layout.DiscoveryFile} {
+func (k *Kubeadm) removeSecrets(file string) error {
+	for _, p := range []string{file, layout.DiscoveryFile} {
 		if err := os.Remove(k.path(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("removing a file that holds a token: %w", err)
 		}

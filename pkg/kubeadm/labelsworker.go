@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -124,29 +123,11 @@ func (k *Kubeadm) markWorker(ctx context.Context, name string) error {
 	}))
 }
 
-// kubeletMaySet says whether a kubelet starts with a label: with none of Kubernetes' own
-// domains, but for a few.
-func kubeletMaySet(label string) bool {
-	domain, _, _ := strings.Cut(label, "/")
-	return !strings.HasSuffix(domain, "kubernetes.io") && !strings.HasSuffix(domain, "k8s.io")
-}
-
-// kubeletLabels are those that a kubelet gives its node as it registers.
-func kubeletLabels(m plan.Marks) string {
-	var words []string
-	for _, key := range slices.Sorted(maps.Keys(m.Labels)) {
-		if kubeletMaySet(key) {
-			words = append(words, key+"="+m.Labels[key])
-		}
-	}
-	return strings.Join(words, ",")
-}
-
 // registeredWith are the labels and taints that this server's kubelet gives its node as it
 // registers, by the cluster file with which kubeadm ran. What a person added to the
 // kubelet's arguments is none of them, and stays.
 func (k *Kubeadm) registeredWith(n plan.Node, controlPlane bool) plan.Marks {
 	m := plan.MarksOf(k.Own.Spec, n, controlPlane).Without(plan.KubeadmMarks(controlPlane))
-	maps.DeleteFunc(m.Labels, func(key, _ string) bool { return !kubeletMaySet(key) })
+	maps.DeleteFunc(m.Labels, func(key, _ string) bool { return !config.KubeletMaySet(key) })
 	return m
 }

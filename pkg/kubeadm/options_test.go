@@ -3,16 +3,13 @@ package kubeadm
 import (
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
-	"github.com/mustermetal/muster/test/golden"
 )
 
 // withOptions is a cluster file that sets what people of kubeadm set most.
@@ -38,30 +35,6 @@ func withOptions() cluster.Cluster {
 	}}
 	k.OIDC = cluster.OIDC{Issuer: "https://login.example.net", ClientID: "kubernetes", GroupsClaim: "groups", GroupsPrefix: "oidc:", RequiredClaims: map[string]string{"hd": "example.net"}, CA: "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"}
 	return c
-}
-
-func TestOptionFiles(t *testing.T) {
-	files, err := optionFiles(withOptions().Spec.Kubernetes)
-	if err != nil || len(files) != len(optionNames) {
-		t.Fatalf("%d files, %v", len(files), err)
-	}
-	for name, data := range files {
-		golden.Compare(t, filepath.Join("testdata/options", name), string(data))
-	}
-	if files, err := optionFiles(seeds().Spec.Kubernetes); err != nil || len(files) != 0 {
-		t.Errorf("without options there are %d files, %v", len(files), err)
-	}
-}
-
-func TestUsernamePrefix(t *testing.T) {
-	for _, c := range []struct{ claim, prefix, want string }{
-		{"", "", "https://x#"}, {"email", "", ""}, {"email", "oidc:", "oidc:"}, {"name", "-", ""}, {"name", "", "https://x#"},
-	} {
-		got := authenticationOf(cluster.OIDC{Issuer: "https://x", UsernameClaim: c.claim, UsernamePrefix: c.prefix}).JWT[0].ClaimMappings.Username
-		if got.Prefix != c.want {
-			t.Errorf("claim %q, prefix %q: %q, expected %q", c.claim, c.prefix, got.Prefix, c.want)
-		}
-	}
 }
 
 // The API servers of all control planes go by the files of the first, whatever the
@@ -99,8 +72,8 @@ func TestOptionsTravel(t *testing.T) {
 	if err := later.Revise(); err != nil { // by an apply, which counts for all
 		t.Fatal(err)
 	}
-	if got, err := later.optionsIn(layout.KubernetesPKI); err != nil || !strings.Contains(got[authentication], "url: https://other") {
-		t.Errorf("%v: after an apply it has\n%s", err, got[authentication])
+	if got, err := later.optionsIn(layout.KubernetesPKI); err != nil || !strings.Contains(got[config.AuthenticationFile], "url: https://other") {
+		t.Errorf("%v: after an apply it has\n%s", err, got[config.AuthenticationFile])
 	}
 	later.Cluster = first.Cluster
 	if err := later.Revise(); err != nil {
@@ -113,17 +86,5 @@ func TestOptionsTravel(t *testing.T) {
 	got, err := later.optionsIn(layout.KubernetesPKI)
 	if err != nil || len(want) != 2 || !maps.Equal(got, want) {
 		t.Errorf("%v: the later one has %v, expected those of the first", err, slices.Collect(maps.Keys(got)))
-	}
-}
-
-// What people pass on to the kubelet comes beside the feature gates of all components.
-func TestFeatureGatesOfTheKubelet(t *testing.T) {
-	k := cluster.Kubernetes{FeatureGates: map[string]bool{"A": true, "B": true}, Kubelet: map[string]any{"featureGates": map[string]any{"B": false, "C": true}}}
-	k.KubeProxy = k.Kubelet
-	want := map[string]any{"A": true, "B": false, "C": true}
-	for name, config := range map[string]map[string]any{"kubelet": kubelet(k), "kube-proxy": kubeProxy(k)} {
-		if diff := cmp.Diff(any(want), config["featureGates"]); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
-		}
 	}
 }

@@ -61,7 +61,7 @@ const authorityLife = 10 * 365 * 24 * time.Hour
 type Authorities struct {
 	files map[string][]byte // PEM by the eight names
 	hash  string
-	// options are files of the API server that travel with them, by optionNames.
+	// options are files of the API server that travel with them, by config.APIServerFileNames.
 	options map[string]string
 }
 

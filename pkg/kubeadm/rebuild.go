@@ -1,12 +1,10 @@
 package kubeadm
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -19,6 +17,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -42,45 +41,26 @@ func (r Restorer) Rebuild(ctx context.Context, n plan.Node, life election.Life) 
 	return k.execute(ctx, run{
 		step: Finish, journal: StepJoin, unit: layout.UnitKubeadmRestore, file: layout.RestoreConfig,
 		prepare: func() ([]byte, error) {
-			config, err := k.prepareInit(n, a, Finish)
+			file, err := k.prepareInit(n, a, Finish)
 			if err = cmp.Or(err, r.copyOperatorFiles(life)); err != nil {
 				return nil, err
 			}
-			return editInitConfig(config, r.withSavedSettings(life))
+			return config.ApplyToInit(file, r.withSavedSettings(life))
 		},
 		verify: func(ctx context.Context) error { return k.registered(ctx, layout.AdminConf, k.server(n), n.Name) },
 	})
 }
 
-// editInitConfig changes the ClusterConfiguration among the documents of a file for kubeadm init.
-func editInitConfig(config []byte, change edit) ([]byte, error) {
-	var all []any
-	for decoder := yaml.NewDecoder(bytes.NewReader(config)); ; {
-		document := &yaml.Node{}
-		err := decoder.Decode(document)
-		if errors.Is(err, io.EOF) {
-			return documents(all...)
-		}
-		if kind := below(document, "kind"); err == nil && kind != nil && kind.Value == configurationKey {
-			_, err = change(below(document))
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, document)
-	}
-}
-
 // withSavedSettings overrides the cluster file with the snapshot's manifests, which also have what
 // was changed by hand. It raises a quota that the database has filled: on a new server the operator
 // has no manifest to edit.
-func (r Restorer) withSavedSettings(life election.Life) edit {
+func (r Restorer) withSavedSettings(life election.Life) config.Edit {
 	return func(configuration *yaml.Node) (bool, error) {
 		size, err := r.databaseSize(life)
 		if err != nil {
 			return false, err
 		}
-		for _, p := range staticPods {
+		for _, p := range config.StaticPods {
 			saved, err := r.saved(life).settingsOf(p)
 			if errors.Is(err, fs.ErrNotExist) {
 				continue
@@ -88,13 +68,13 @@ func (r Restorer) withSavedSettings(life election.Life) edit {
 			if err != nil {
 				return false, err
 			}
-			if p == etcdPod {
-				stored, _ := p.configured(configuration) // merge reports the error
-				if values := slices.Concat(valuesOf(stored.ExtraArgs, backendQuotaFlag), saved.args[backendQuotaFlag]); fills(size, backendQuota(values)) {
-					saved.args[backendQuotaFlag] = []string{strconv.FormatInt(quotaFor(size), 10)}
+			if p == config.EtcdPod {
+				stored, _ := p.Configured(configuration) // Merge reports the error
+				if values := slices.Concat(config.FlagValues(stored.ExtraArgs, config.BackendQuotaFlag), saved.Args[config.BackendQuotaFlag]); fills(size, config.BackendQuota(values)) {
+					saved.Args[config.BackendQuotaFlag] = []string{strconv.FormatInt(quotaFor(size), 10)}
 				}
 			}
-			if _, err := p.merge(configuration, settings{}, saved); err != nil {
+			if _, err := p.Merge(configuration, config.Settings{}, saved); err != nil {
 				return false, err
 			}
 		}
@@ -127,16 +107,16 @@ var inputFlags = regexp.MustCompile(`(file|config)$`)
 // missingFiles are those outside the snapshot that its manifests need and a new server lacks.
 func (r Restorer) missingFiles(life election.Life) (missing []string, err error) {
 	saved := r.saved(life)
-	for _, p := range staticPods {
+	for _, p := range config.StaticPods {
 		s, err := saved.settingsOf(p)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		for v := range maps.Values(s.volumes) {
+		for v := range maps.Values(s.Volumes) {
 			if v.PathType != "" && !strings.HasSuffix(v.PathType, "OrCreate") {
 				missing = append(missing, v.HostPath)
 			}
-			for name, values := range s.args {
+			for name, values := range s.Args {
 				if rest, below := strings.CutPrefix(values[0]+"/", filepath.Clean(v.MountPath)+"/"); below && inputFlags.MatchString(name) {
 					missing = append(missing, filepath.Join(v.HostPath, rest))
 				}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -21,109 +22,77 @@ import (
 // unless that is empty, the encryption flags and etcd's quota. On the server that has just restored
 // a life, it also adds what changed in its manifests after it saved the snapshot.
 func (r Restorer) Reconcile(configuration, version string, life election.Life) (string, error) {
-	edits := []edit{r.Kubeadm.withEssentials, withVersion(version)}
+	edits := []config.Edit{r.Kubeadm.withEssentials, config.SetVersion(version)}
 	if life.Snapshot != "" {
 		edits = append(edits, r.withChangesSince(life), r.Kubeadm.withoutUnusedEncryption, func(c *yaml.Node) (bool, error) {
-			return withCertSANs(c, names(InitInput{Cluster: r.Kubeadm.Cluster}))
+			return config.AddCertSANs(c, config.CertSANs(InitInput{Cluster: r.Kubeadm.Cluster}))
 		})
 	}
-	text, err := edited([]byte(configuration), allOf(edits...))
+	text, err := config.Apply([]byte(configuration), config.Chain(edits...))
 	if err != nil || text == nil {
 		return configuration, err
 	}
 	return string(text), nil
 }
 
-func allOf(edits ...edit) edit {
-	return func(configuration *yaml.Node) (changed bool, err error) {
-		for _, e := range edits {
-			one, err := e(configuration)
-			if err != nil {
-				return false, err
-			}
-			changed = changed || one
-		}
-		return changed, nil
-	}
-}
-
-func withVersion(version string) edit {
-	return func(configuration *yaml.Node) (bool, error) {
-		if version == "" {
-			return false, nil
-		}
-		stored := child(configuration, "kubernetesVersion", yaml.ScalarNode)
-		if stored == nil {
-			return false, errors.New("kubernetesVersion is not a string")
-		}
-		changed := stored.Value != version
-		stored.SetString(version)
-		return changed, nil
-	}
-}
-
 // withEssentials adds the settings of this server without which a control plane that kubeadm
 // configures could not read Secrets, or would stop all writes with a NOSPACE alarm.
 func (k *Kubeadm) withEssentials(configuration *yaml.Node) (bool, error) {
-	apiServer, errAPIServer := k.settingsOf(apiServerPod)
-	etcd, errEtcd := k.settingsOf(etcdPod)
-	stored, errStored := etcdPod.configured(configuration)
+	apiServer, errAPIServer := k.settingsOf(config.APIServerPod)
+	etcd, errEtcd := k.settingsOf(config.EtcdPod)
+	stored, errStored := config.EtcdPod.Configured(configuration)
 	if err := errors.Join(errAPIServer, errEtcd, errStored); err != nil {
 		return false, err
 	}
-	var encrypt, quota settings
+	var encrypt, quota config.Settings
 	// Keys that only decrypt may be left from before a restore, and missing on other control planes.
 	if keys, _, _ := k.EncryptionKeys(); keys.Writes() != "" { // none if they are not muster's
-		encrypt = apiServer.only(encryption.ConfigFlag, encryption.ReloadFlag)
+		encrypt = apiServer.Only(encryption.ConfigFlag, encryption.ReloadFlag)
 	}
-	if backendQuota(etcd.args[backendQuotaFlag]) > backendQuota(valuesOf(stored.ExtraArgs, backendQuotaFlag)) && len(etcd.args[backendQuotaFlag]) > 0 {
-		quota = etcd.only(backendQuotaFlag)
+	if config.BackendQuota(etcd.Args[config.BackendQuotaFlag]) > config.BackendQuota(config.FlagValues(stored.ExtraArgs, config.BackendQuotaFlag)) && len(etcd.Args[config.BackendQuotaFlag]) > 0 {
+		quota = etcd.Only(config.BackendQuotaFlag)
 	}
 	// A provider that an operator is rolling out by hand is already in the ConfigMap, and stays.
-	if other, _ := apiServerPod.configured(configuration); len(valuesOf(other.ExtraArgs, encryption.ConfigFlag)) > 0 {
-		encrypt = settings{}
+	if other, _ := config.APIServerPod.Configured(configuration); len(config.FlagValues(other.ExtraArgs, encryption.ConfigFlag)) > 0 {
+		encrypt = config.Settings{}
 	}
-	return allOf(merging(apiServerPod, settings{}, encrypt), merging(etcdPod, settings{}, quota))(configuration)
-}
-
-func merging(p staticPod, was, is settings) edit {
-	return func(configuration *yaml.Node) (bool, error) { return p.merge(configuration, was, is) }
+	return config.Chain(config.MergeSettings(config.APIServerPod, config.Settings{}, encrypt), config.MergeSettings(config.EtcdPod, config.Settings{}, quota))(configuration)
 }
 
 // withoutUnusedEncryption removes muster's encryption flags if this server has no keys. A snapshot
 // has that state if it was saved while encryption was being enabled.
 func (k *Kubeadm) withoutUnusedEncryption(configuration *yaml.Node) (bool, error) {
-	running, errRunning := k.settingsOf(apiServerPod)
-	stored, errStored := apiServerPod.configured(configuration)
-	if err := errors.Join(errRunning, errStored); err != nil || len(running.args[encryption.ConfigFlag]) > 0 || !slices.Contains(stored.ExtraArgs, encryptionFlags[0]) {
+	running, errRunning := k.settingsOf(config.APIServerPod)
+	stored, errStored := config.APIServerPod.Configured(configuration)
+	if err := errors.Join(errRunning, errStored); err != nil || len(running.Args[encryption.ConfigFlag]) > 0 || !slices.Contains(stored.ExtraArgs, config.EncryptionFlags[0]) {
 		return false, err
 	}
-	was := settings{args: map[string][]string{}}
-	for _, a := range encryptionFlags {
-		was.args[a.Name] = []string{a.Value}
+	was := config.Settings{Args: map[string][]string{}}
+	for _, a := range config.EncryptionFlags {
+		was.Args[a.Name] = []string{a.Value}
 	}
-	return apiServerPod.merge(configuration, was, settings{})
+	return config.APIServerPod.Merge(configuration, was, config.Settings{})
 }
 
 // withChangesSince repeats the changes between the snapshot's manifests and this server's. Flags
 // that are the same in both were not rewound, and may be meant for the manifests only. The manifests
 // of another server say nothing about changes, because they also differ in what is local to each.
-func (r Restorer) withChangesSince(life election.Life) edit {
+func (r Restorer) withChangesSince(life election.Life) config.Edit {
 	return func(configuration *yaml.Node) (bool, error) {
 		if r.saved(life).advertisedAddress() != r.Kubeadm.advertisedAddress() {
 			return false, nil
 		}
-		var edits []edit
-		for _, p := range staticPods {
+		var edits []config.Edit
+		for _, p := range config.StaticPods {
 			was, errWas := r.saved(life).settingsOf(p)
 			is, errIs := r.Kubeadm.settingsOf(p)
 			if err := errors.Join(errWas, errIs); err == nil {
-				edits = append(edits, merging(p, was, is))
+				edits = append(edits, config.MergeSettings(p, was, is))
 			} else if !errors.Is(err, fs.ErrNotExist) { // kubeadm moves a manifest away while it upgrades it
 				return false, err
 			}
 		}
-		return allOf(edits...)(configuration)
+		return config.Chain(edits...)(configuration)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
@@ -115,7 +116,7 @@ func TestUpgradeKeepsEncryptionAndQuota(t *testing.T) {
 	noError(t, s.u.putEncryption(encryption.New()))
 	noError(t, s.u.layUpgrade(t.Context(), self, &upgradeFile{To: next}))
 	data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
-	if text := data[configurationKey]; err != nil || !strings.Contains(text, layout.Encryption) || !strings.Contains(text, "8589934592") {
+	if text := data[config.ClusterKind]; err != nil || !strings.Contains(text, layout.Encryption) || !strings.Contains(text, "8589934592") {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
@@ -146,8 +147,8 @@ func TestUpgradeWithUnevenKeys(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
-		if err != nil || strings.Contains(data[configurationKey], layout.Encryption) != (row.stored == encrypted) {
-			t.Errorf("%s: %v, kubeadm-config has\n%s", name, err, data[configurationKey])
+		if err != nil || strings.Contains(data[config.ClusterKind], layout.Encryption) != (row.stored == encrypted) {
+			t.Errorf("%s: %v, kubeadm-config has\n%s", name, err, data[config.ClusterKind])
 		}
 	}
 }
@@ -281,24 +282,27 @@ func TestRebuildDryRun(t *testing.T) {
 	r, h := toRebuild(t, 3<<30)
 	token, err := NewToken(rand.Reader)
 	noError(t, err)
-	config, err := InitConfig(InitInput{Cluster: r.Kubeadm.Cluster, Node: self, Token: token})
+	file, err := InitConfig(InitInput{Cluster: r.Kubeadm.Cluster, Node: self, Token: token})
 	noError(t, err)
-	byHand := allOf(merging(etcdPod, settings{}, settings{args: map[string][]string{backendQuotaFlag: {"8589934592"}}}),
-		merging(apiServerPod, settings{}, settings{map[string][]string{"enable-admission-plugins": {"NodeRestriction,AlwaysPullImages"}}, map[string]volume{"kms": {"kms", "/etc/kms", "/kms", true, "DirectoryOrCreate"}}}))
-	config, err = editInitConfig(config, byHand)
+	byHand := config.Chain(config.MergeSettings(config.EtcdPod, config.Settings{}, config.Settings{Args: map[string][]string{config.BackendQuotaFlag: {"8589934592"}}}),
+		config.MergeSettings(config.APIServerPod, config.Settings{}, config.Settings{
+			Args:    map[string][]string{"enable-admission-plugins": {"NodeRestriction,AlwaysPullImages"}},
+			Volumes: map[string]config.Volume{"kms": {Name: "kms", HostPath: "/etc/kms", MountPath: "/kms", ReadOnly: true, PathType: "DirectoryOrCreate"}},
+		}))
+	file, err = config.ApplyToInit(file, byHand)
 	noError(t, err)
-	before := manifestsOf(string(config))
-	for _, p := range staticPods {
-		data, err := os.ReadFile(filepath.Join(before, filepath.Base(p.manifest)))
+	before := manifestsOf(string(file))
+	for _, p := range config.StaticPods {
+		data, err := os.ReadFile(filepath.Join(before, filepath.Base(p.Manifest)))
 		noError(t, err)
-		h.leave(inSnapshot+p.manifest, strings.NewReplacer(self.Private.String(), "10.99.14.77", self.Name, "cp9").Replace(string(data)))
+		h.leave(inSnapshot+p.Manifest, strings.NewReplacer(self.Private.String(), "10.99.14.77", self.Name, "cp9").Replace(string(data)))
 	}
 	after := manifestsOf(rebuildConfig(t, r, h))
-	for _, p := range staticPods {
-		want, _ := os.ReadFile(filepath.Join(before, filepath.Base(p.manifest)))
-		got, _ := os.ReadFile(filepath.Join(after, filepath.Base(p.manifest)))
+	for _, p := range config.StaticPods {
+		want, _ := os.ReadFile(filepath.Join(before, filepath.Base(p.Manifest)))
+		got, _ := os.ReadFile(filepath.Join(after, filepath.Base(p.Manifest)))
 		if diff := cmp.Diff(lines(string(want)), lines(string(got))); diff != "" {
-			t.Errorf("%s: %s", p.manifest, diff)
+			t.Errorf("%s: %s", p.Manifest, diff)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -83,7 +84,7 @@ func (a *API) restoreMetadata(ctx context.Context, name string, controlPlane boo
 		if p.Metadata.Annotations == nil {
 			p.Metadata.Annotations = map[string]any{}
 		}
-		p.Metadata.Annotations[criSocketAnnotation] = criSocket
+		p.Metadata.Annotations[criSocketAnnotation] = config.CRISocket
 		return p, nil
 	})
 	if err != nil {

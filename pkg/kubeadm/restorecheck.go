@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -41,10 +42,10 @@ func fills(size, quota int64) bool { return size >= quota-quota/100 }
 func quotaFor(size int64) int64 { return ((size+size/4)>>30 + 1) << 30 }
 
 func (r Restorer) checkQuota(size int64) error {
-	etcd, err := r.Kubeadm.settingsOf(etcdPod)
-	if quota := backendQuota(etcd.args[backendQuotaFlag]); err == nil && fills(size, quota) {
+	etcd, err := r.Kubeadm.settingsOf(config.EtcdPod)
+	if quota := config.BackendQuota(etcd.Args[config.BackendQuotaFlag]); err == nil && fills(size, quota) {
 		return fmt.Errorf("the database has %d MiB and etcd's quota is %d MiB, so the restored etcd would refuse writes: set --%s=%d in %s, here and on each control plane that comes back, then run the command again",
-			size>>20, quota>>20, backendQuotaFlag, quotaFor(size), etcdManifest)
+			size>>20, quota>>20, config.BackendQuotaFlag, quotaFor(size), etcdManifest)
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -84,7 +85,7 @@ func leftBehind(root string) []string {
 // laidByAgent says whether the agent wrote a file below pki. It writes the authorities
 // with their keys; a worker has only the CA's certificate, from kubeadm.
 func laidByAgent(root, name string) bool {
-	if name == filepath.Base(layout.Encryption) || slices.Contains(optionNames, name) {
+	if name == filepath.Base(layout.Encryption) || slices.Contains(config.APIServerFileNames, name) {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(root, layout.KubernetesPKI, caKey))

@@ -17,6 +17,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -34,7 +35,7 @@ func (k *Kubeadm) MissingNames(n plan.Node) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(names(InitInput{Cluster: k.Cluster, Node: n}), func(name string) bool { return isFor(cert, name) }), nil
+	return slices.DeleteFunc(config.CertSANs(InitInput{Cluster: k.Cluster, Node: n}), func(name string) bool { return isFor(cert, name) }), nil
 }
 
 func isFor(cert *x509.Certificate, name string) bool {
@@ -61,7 +62,7 @@ func (k *Kubeadm) AddNames(ctx context.Context, n plan.Node) error {
 	if err != nil {
 		return fmt.Errorf("adding %s to the certificate in %s: %w", strings.Join(missing, ", "), servingCertificate, err)
 	}
-	share := func(configuration *yaml.Node) (bool, error) { return withCertSANs(configuration, missing) }
+	share := func(configuration *yaml.Node) (bool, error) { return config.AddCertSANs(configuration, missing) }
 	if err := k.reconfigure(ctx, share); err != nil {
 		return err
 	}
@@ -109,27 +110,6 @@ func (k *Kubeadm) withNames(cert *x509.Certificate, more []string) ([]byte, erro
 
 func newSerial() (*big.Int, error) {
 	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
-}
-
-// withCertSANs adds names to a ClusterConfiguration that lacks them.
-func withCertSANs(configuration *yaml.Node, names []string) (changed bool, err error) {
-	list := child(child(configuration, "apiServer", yaml.MappingNode), "certSANs", yaml.SequenceNode)
-	if list == nil {
-		return false, errors.New("apiServer.certSANs is not a list, as in " + apiVersion)
-	}
-	var have []string
-	if err := list.Decode(&have); err != nil {
-		return false, fmt.Errorf("reading apiServer.certSANs: %w", err)
-	}
-	for _, name := range names {
-		if !slices.Contains(have, name) {
-			have, changed = append(have, name), true
-		}
-	}
-	if !changed {
-		return false, nil
-	}
-	return true, list.Encode(have)
 }
 
 func readCertificate(root, path string) (*x509.Certificate, error) {

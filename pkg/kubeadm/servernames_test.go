@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -26,7 +27,7 @@ func certifiedServer(t *testing.T) (*Kubeadm, *host) {
 	cert, key := pairPEM(t, h.a, "kube-apiserver", time.Now().Add(time.Hour))
 	h.leave(servingCertificate, string(cert))
 	h.leave(layout.KubernetesPKI+"/apiserver.key", string(key))
-	if _, err := k.WriteConfigMap(t.Context(), configurationMap, map[string]string{configurationKey: "apiServer:\n  certSANs: [by-hand]\n"}, ""); err != nil {
+	if _, err := k.WriteConfigMap(t.Context(), configurationMap, map[string]string{config.ClusterKind: "apiServer:\n  certSANs: [by-hand]\n"}, ""); err != nil {
 		t.Fatal(err)
 	}
 	return k, h
@@ -60,7 +61,7 @@ func TestAddNames(t *testing.T) {
 		t.Errorf("still missing: %v, %v", missing, err)
 	}
 	data, _, err := k.ConfigMap(t.Context(), configurationMap)
-	if diff := cmp.Diff("apiServer:\n  certSANs:\n    - by-hand\n    - '*.example.org'\n    - 147.75.194.92\n    - 2001:db8::1\n    - api.example.net\n", data[configurationKey]); diff != "" || err != nil {
+	if diff := cmp.Diff("apiServer:\n  certSANs:\n    - by-hand\n    - '*.example.org'\n    - 147.75.194.92\n    - 2001:db8::1\n    - api.example.net\n", data[config.ClusterKind]); diff != "" || err != nil {
 		t.Errorf("later control planes: %v\n%s", err, diff)
 	}
 }

@@ -1,103 +1,22 @@
 package kubeadm
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
-	"maps"
 	"os"
-	"regexp"
-	"slices"
-	"strconv"
-	"strings"
 
-	"gopkg.in/yaml.v3"
-
-	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// staticPod is a control plane component: its manifest, and its place in a ClusterConfiguration.
-type staticPod struct{ manifest, key string }
-
-var (
-	etcdPod      = staticPod{etcdManifest, "etcd.local"}
-	apiServerPod = staticPod{layout.APIServer, "apiServer"}
-	staticPods   = []staticPod{
-		etcdPod, apiServerPod,
-		{layout.Manifests + "/kube-controller-manager.yaml", "controllerManager"},
-		{layout.Manifests + "/kube-scheduler.yaml", "scheduler"},
-	}
-)
-
-// settings are the flags and volumes of a manifest that also apply to other control planes.
-type settings struct {
-	args    map[string][]string // a flag may be repeated
-	volumes map[string]volume
-}
-
-var (
-	perServerFlags = regexp.MustCompile(`^(name|data-dir|wal-dir|initial-cluster.*|force-new-cluster|advertise-address)$`)
-	// versionedFlags are defaults that only some versions of kubeadm and etcd have.
-	versionedFlags = regexp.MustCompile(`^--(feature-gates=InitialCorruptCheck=true|experimental-initial-corrupt-check=true|(experimental-)?watch-progress-notify-interval=5s)$`)
-	// kubeadmVolumes are added by kubeadm, some only if the server has the directory.
-	kubeadmVolumes = regexp.MustCompile(`^(k8s-certs|kubeconfig|flexvolume-dir|etcd-(certs|data)|ca-certs|etc-pki(-ca-trust|-tls-certs)?|(etc|usr-share|usr-local-share)-ca-certificates)$`)
-)
-
-// podManifest is the part of a static pod that settings come from.
-type podManifest struct {
-	Spec struct {
-		Containers []struct {
-			Command []string
-			Mounts  []struct {
-				Name      string
-				MountPath string `yaml:"mountPath"`
-				ReadOnly  bool   `yaml:"readOnly"`
-			} `yaml:"volumeMounts"`
-		}
-		Volumes []struct {
-			Name     string
-			HostPath struct{ Path, Type string } `yaml:"hostPath"`
-		}
-	}
-}
-
 // settingsOf reads a component's manifest.
-func (k *Kubeadm) settingsOf(p staticPod) (settings, error) {
-	s := settings{args: map[string][]string{}, volumes: map[string]volume{}}
-	data, err := os.ReadFile(k.path(p.manifest))
+func (k *Kubeadm) settingsOf(p config.StaticPod) (config.Settings, error) {
+	data, err := os.ReadFile(k.path(p.Manifest))
 	if err != nil {
-		return s, err
+		return config.Settings{}, err
 	}
-	var pod podManifest
-	if err := yaml.Unmarshal(data, &pod); err != nil || len(pod.Spec.Containers) == 0 {
-		return s, fmt.Errorf("reading %s: %w", k.path(p.manifest), cmp.Or(err, errors.New("it has no container")))
-	}
-	container := pod.Spec.Containers[0]
-	for i, word := range container.Command {
-		flag, isFlag := strings.CutPrefix(word, "--")
-		name, value, joined := strings.Cut(flag, "=")
-		if !isFlag || perServerFlags.MatchString(name) || versionedFlags.MatchString(word) {
-			continue
-		}
-		if !joined {
-			value = "true"
-			if rest := container.Command[i+1:]; len(rest) > 0 && !strings.HasPrefix(rest[0], "--") {
-				value = rest[0]
-			}
-		}
-		s.args[name] = append(s.args[name], value)
-	}
-	if own := k.advertisedAddress(); own != "" {
-		namesServer := regexp.MustCompile(`\b` + regexp.QuoteMeta(own) + `\b`).MatchString
-		maps.DeleteFunc(s.args, func(_ string, values []string) bool { return slices.ContainsFunc(values, namesServer) })
-	}
-	for _, v := range pod.Spec.Volumes {
-		for _, m := range container.Mounts {
-			if m.Name == v.Name && v.HostPath.Path != "" && p != etcdPod && !kubeadmVolumes.MatchString(v.Name) { // etcd has no extraVolumes
-				s.volumes[v.Name] = volume{Name: v.Name, HostPath: v.HostPath.Path, MountPath: m.MountPath, ReadOnly: m.ReadOnly, PathType: v.HostPath.Type}
-			}
-		}
+	s, err := p.Parse(data, k.advertisedAddress())
+	if err != nil {
+		return s, fmt.Errorf("reading %s: %w", k.path(p.Manifest), err)
 	}
 	return s, nil
 }
@@ -105,96 +24,6 @@ func (k *Kubeadm) settingsOf(p staticPod) (settings, error) {
 // advertisedAddress is that of this server's API server, or "" if there is none.
 func (k *Kubeadm) advertisedAddress() string {
 	manifest, _ := os.ReadFile(k.path(layout.APIServer))
-	address, _ := argumentOf(manifest, "advertise-address")
+	address, _ := config.FlagValue(manifest, "advertise-address")
 	return address
-}
-
-// section returns the component's part of a ClusterConfiguration, and adds it if it is missing.
-func (p staticPod) section(configuration *yaml.Node) *yaml.Node {
-	for key := range strings.SplitSeq(p.key, ".") {
-		configuration = child(configuration, key, yaml.MappingNode)
-	}
-	return configuration
-}
-
-// configured returns the flags and volumes that a ClusterConfiguration adds to the component.
-func (p staticPod) configured(configuration *yaml.Node) (c component, err error) {
-	if section := below(configuration, strings.Split(p.key, ".")...); section != nil {
-		if err := section.Decode(&c); err != nil {
-			return c, fmt.Errorf("reading %s: %w", p.key, err)
-		}
-	}
-	return c, nil
-}
-
-// merge applies the differences between was and is to a ClusterConfiguration, and leaves the rest.
-func (p staticPod) merge(configuration *yaml.Node, was, is settings) (changed bool, err error) {
-	before, err := p.configured(configuration)
-	if err != nil {
-		return false, err
-	}
-	args, volumes := slices.Clone(before.ExtraArgs), slices.Clone(before.ExtraVolumes)
-	for _, name := range keysOfBoth(was.args, is.args) {
-		if values := is.args[name]; !slices.Equal(was.args[name], values) && !slices.Equal(valuesOf(args, name), values) {
-			args = slices.DeleteFunc(args, func(a arg) bool { return a.Name == name })
-			for _, value := range values {
-				args = append(args, arg{name, value})
-			}
-		}
-	}
-	for _, name := range keysOfBoth(was.volumes, is.volumes) {
-		if v, kept := is.volumes[name]; v != was.volumes[name] && !slices.Contains(volumes, v) {
-			if volumes = slices.DeleteFunc(volumes, func(o volume) bool { return o.Name == name }); kept {
-				volumes = append(volumes, v)
-			}
-		}
-	}
-	newArgs, errArgs := setList(p, configuration, "extraArgs", before.ExtraArgs, args)
-	newVolumes, errVolumes := setList(p, configuration, "extraVolumes", before.ExtraVolumes, volumes)
-	return newArgs || newVolumes, errors.Join(errArgs, errVolumes)
-}
-
-func setList[T comparable](p staticPod, configuration *yaml.Node, key string, before, after []T) (changed bool, err error) {
-	if slices.Equal(before, after) {
-		return false, nil
-	}
-	list := child(p.section(configuration), key, yaml.SequenceNode)
-	if list == nil {
-		return false, fmt.Errorf("%s.%s is not a list, as in %s", p.key, key, apiVersion)
-	}
-	return true, list.Encode(after)
-}
-
-func keysOfBoth[V any](a, b map[string]V) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))))
-}
-
-func valuesOf(args []arg, name string) (values []string) {
-	for _, a := range args {
-		if a.Name == name {
-			values = append(values, a.Value)
-		}
-	}
-	return values
-}
-
-// only returns the named flags.
-func (s settings) only(names ...string) settings {
-	args := maps.Clone(s.args)
-	maps.DeleteFunc(args, func(name string, _ []string) bool { return !slices.Contains(names, name) })
-	return settings{args: args}
-}
-
-const backendQuotaFlag = "quota-backend-bytes"
-
-// backendQuota returns the limit that values of that flag set, as etcd reads them.
-func backendQuota(values []string) int64 {
-	var bytes int64
-	if len(values) > 0 {
-		bytes, _ = strconv.ParseInt(values[len(values)-1], 0, 64) // etcd does not start with an invalid one
-	}
-	if bytes < 0 {
-		return 1 << 62 // disabled
-	}
-	return cmp.Or(bytes, etcd.DefaultQuota)
 }

@@ -14,6 +14,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -37,7 +38,7 @@ type Upgrades struct {
 	healthy func(ctx context.Context) error
 	members func(ctx context.Context) ([]plan.EtcdMember, error)
 	node    func(ctx context.Context, name string) (Node, bool, error)
-	share   func(ctx context.Context, change edit) error // edits kubeadm-config
+	share   func(ctx context.Context, change config.Edit) error // edits kubeadm-config
 }
 
 // Times of an upgrade.
@@ -248,14 +249,14 @@ func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) 
 	if err != nil {
 		return err
 	}
-	config, err := upgradeConfig(u.Cluster.Spec.Kubernetes, f.To, etcd, u.planeTimeout())
+	file, err := config.Upgrade(u.Cluster.Spec.Kubernetes, f.To, etcd, u.planeTimeout())
 	if err != nil {
 		return err
 	}
-	if err := u.put(layout.UpgradeEnv, upgradeEnv(f.To, f.First), 0o600); err != nil {
+	if err := u.put(layout.UpgradeEnv, config.UpgradeEnv(f.To, f.First), 0o600); err != nil {
 		return err
 	}
-	return u.put(layout.UpgradeConfig, config, 0o600)
+	return u.put(layout.UpgradeConfig, file, 0o600)
 }
 
 // tagOf is the tag of an image, if that is its name.
@@ -340,7 +341,7 @@ func (k *Kubeadm) clusterVersion(ctx context.Context) (string, error) {
 	var c struct {
 		Version string `yaml:"kubernetesVersion"`
 	}
-	if err := yaml.Unmarshal([]byte(data[configurationKey]), &c); err != nil || c.Version == "" {
+	if err := yaml.Unmarshal([]byte(data[config.ClusterKind]), &c); err != nil || c.Version == "" {
 		return "", fmt.Errorf("the ConfigMap kube-system/%s names no version of Kubernetes: %w", configurationMap, errors.Join(err, errors.New("kubeadm wrote it once, and reads it for each upgrade")))
 	}
 	return c.Version, nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -111,8 +112,8 @@ func toUpgrade(t *testing.T) *upgraded {
 		node: func(context.Context, string) (Node, bool, error) {
 			return Node{Name: "cp1", Ready: true, Version: s.kubelet}, true, nil
 		},
-		share: func(_ context.Context, change edit) error { // the API server's certificate is not valid in virtual time
-			_, err := edited([]byte("kubernetesVersion: "+was), change)
+		share: func(_ context.Context, change config.Edit) error { // the API server's certificate is not valid in virtual time
+			_, err := config.Apply([]byte("kubernetesVersion: "+was), change)
 			return err
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -36,7 +37,7 @@ func (u *Upgrades) SpaceNeeded() (path string, bytes int64) {
 // etcdDataDir is the data directory of this server's etcd, or the default if there is none.
 func (u *Upgrades) etcdDataDir() string {
 	manifest, _ := os.ReadFile(u.path(etcdManifest)) // a worker has none
-	if dir, _ := argumentOf(manifest, "data-dir"); dir != "" {
+	if dir, _ := config.FlagValue(manifest, "data-dir"); dir != "" {
 		return filepath.Clean(dir)
 	}
 	return layout.EtcdData

@@ -3,7 +3,6 @@ package kubeadm
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -11,8 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"gopkg.in/yaml.v3"
-
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -54,15 +52,7 @@ func (k *Kubeadm) imageIn(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var document yaml.Node
-	if err := yaml.Unmarshal(manifest, &document); err != nil {
-		return "", fmt.Errorf("reading %s: %w", path, err)
-	}
-	image := below(&document, "spec", "containers", "", "image")
-	if image == nil {
-		return "", fmt.Errorf("%s names no image", path)
-	}
-	return image.Value, nil
+	return config.Image(path, manifest)
 }
 
 // apiServerVersion is that in its manifest, "" without one.
@@ -92,7 +82,7 @@ func (u *Upgrades) Edits(ctx context.Context) ([]string, error) {
 	diff, err := u.Run(ctx, u.Prefix.Bin()+"/kubeadm", "upgrade", "diff", u.apiServerVersion(), "--context-lines=0", "--kubeconfig="+layout.AdminConf)
 	manifest, noManifest := os.ReadFile(u.path(etcdManifest))
 	data, _, noConfiguration := u.ConfigMap(ctx, configurationMap)
-	return append(etcdEdits(string(manifest), data[configurationKey]), editsIn(string(diff))...), errors.Join(err, noManifest, noConfiguration)
+	return append(etcdEdits(string(manifest), data[config.ClusterKind]), editsIn(string(diff))...), errors.Join(err, noManifest, noConfiguration)
 }
 
 var (

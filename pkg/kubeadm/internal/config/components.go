@@ -1,4 +1,4 @@
-package kubeadm
+package config
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 
 type apiServer struct {
 	CertSANs  []string `yaml:"certSANs"`
-	component `yaml:",inline"`
+	Component `yaml:",inline"`
 }
 
 // shutdownDelay is how long an API server that is told to end says that it is not
@@ -18,20 +18,20 @@ type apiServer struct {
 // it two probes, 1.2 s, and the router some milliseconds more.
 const shutdownDelay = "3s"
 
-type component struct {
-	ExtraArgs    []arg    `yaml:"extraArgs,omitempty"`
-	ExtraVolumes []volume `yaml:"extraVolumes,omitempty"`
+type Component struct {
+	ExtraArgs    []Arg    `yaml:"extraArgs,omitempty"`
+	ExtraVolumes []Volume `yaml:"extraVolumes,omitempty"`
 }
 
 // controllerManagerArgs are the same on every control plane. kubeadm before 1.36 has the
 // directory of FlexVolumes made, which is below /usr unless it is told otherwise; on a
 // server that cannot write there the controller-manager would not start
 // (kubernetes/kubernetes#136423).
-func controllerManagerArgs(k cluster.Kubernetes) []arg {
+func controllerManagerArgs(k cluster.Kubernetes) []Arg {
 	args := nodeMasks(k)
 	var minor int
 	if _, err := fmt.Sscanf(k.Version, "v1.%d.", &minor); err == nil && minor < 36 {
-		args = append(args, arg{"flex-volume-plugin-dir", layout.KubeletData + "/volumeplugins"})
+		args = append(args, Arg{"flex-volume-plugin-dir", layout.KubeletData + "/volumeplugins"})
 	}
 	return args
 }

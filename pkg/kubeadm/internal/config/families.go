@@ -1,4 +1,4 @@
-package kubeadm
+package config
 
 import (
 	"strconv"
@@ -18,10 +18,10 @@ func nodeIPs(n plan.Node) string {
 // nodeMasks tell the controller-manager the nodes' share of an IPv6 range, and
 // kubeadm, which checks that the range is wide enough. They are of the cluster, so
 // they may stand in its configuration.
-func nodeMasks(k cluster.Kubernetes) []arg {
+func nodeMasks(k cluster.Kubernetes) []Arg {
 	for _, p := range k.PodSubnets {
 		if p.Addr().Is6() {
-			return []arg{{Name: "node-cidr-mask-size-ipv6", Value: strconv.Itoa(k.NodeMask(p))}}
+			return []Arg{{Name: "node-cidr-mask-size-ipv6", Value: strconv.Itoa(k.NodeMask(p))}}
 		}
 	}
 	return nil

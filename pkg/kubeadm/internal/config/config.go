@@ -1,4 +1,4 @@
-package kubeadm
+package config
 
 import (
 	"bytes"
@@ -63,8 +63,8 @@ type clusterConfiguration struct {
 	FeatureGates         map[string]bool `yaml:"featureGates,omitempty"`
 	Networking           networking      `yaml:"networking"`
 	APIServer            apiServer       `yaml:"apiServer"`
-	ControllerManager    component       `yaml:"controllerManager,omitempty"`
-	Scheduler            component       `yaml:"scheduler,omitempty"`
+	ControllerManager    Component       `yaml:"controllerManager,omitempty"`
+	Scheduler            Component       `yaml:"scheduler,omitempty"`
 	Etcd                 etcdSection     `yaml:"etcd,omitempty"`
 }
 
@@ -82,12 +82,12 @@ type nodeRegistration struct {
 	ImagePullPolicy       string   `yaml:"imagePullPolicy"`
 	ImagePullSerial       bool     `yaml:"imagePullSerial"`
 	IgnorePreflightErrors []string `yaml:"ignorePreflightErrors,omitempty"`
-	KubeletExtraArgs      []arg    `yaml:"kubeletExtraArgs"`
+	KubeletExtraArgs      []Arg    `yaml:"kubeletExtraArgs"`
 	// Taints is nil for those that kubeadm gives by itself. An empty list is none.
 	Taints *[]plan.Taint `yaml:"taints,omitempty"`
 }
 
-type arg struct {
+type Arg struct {
 	Name  string `yaml:"name"`
 	Value string `yaml:"value"`
 }
@@ -195,11 +195,11 @@ var leftovers = []string{
 	"Port-6443",
 }
 
-// InitConfig is the file for kubeadm init: InitConfiguration,
+// Init is the file for kubeadm init: InitConfiguration,
 // ClusterConfiguration, KubeletConfiguration and KubeProxyConfiguration. What
 // belongs to this node stands in the first alone: kubeadm copies the others to
 // every later control plane.
-func InitConfig(in InitInput) ([]byte, error) {
+func Init(in InitInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
 		return nil, fmt.Errorf("making kubeadm's init configuration: %w", err)
 	}
@@ -228,9 +228,9 @@ func InitConfig(in InitInput) ([]byte, error) {
 			},
 			ImageRepository:   k.ImageRepository,
 			FeatureGates:      ownGates(k.FeatureGates),
-			APIServer:         apiServer{names(in), apiServerOptions(k).in(k, k.APIServer)},
-			ControllerManager: component{ExtraArgs: controllerManagerArgs(k)}.in(k, k.ControllerManager),
-			Scheduler:         component{}.in(k, k.Scheduler),
+			APIServer:         apiServer{CertSANs(in), apiServerOptions(k).in(k, k.APIServer)},
+			ControllerManager: Component{ExtraArgs: controllerManagerArgs(k)}.in(k, k.ControllerManager),
+			Scheduler:         Component{}.in(k, k.Scheduler),
 			Etcd:              etcdOptions(k.Etcd),
 		},
 		kubelet(k),
@@ -238,9 +238,9 @@ func InitConfig(in InitInput) ([]byte, error) {
 	)
 }
 
-// JoinConfig is the file for kubeadm join. Discovery is by file: no anonymous
+// Join is the file for kubeadm join. Discovery is by file: no anonymous
 // reading of cluster-info is needed, and the CA is pinned by being in the file.
-func JoinConfig(in JoinInput) ([]byte, error) {
+func Join(in JoinInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
 		return nil, fmt.Errorf("making kubeadm's join configuration: %w", err)
 	}
@@ -270,12 +270,12 @@ func JoinConfig(in JoinInput) ([]byte, error) {
 	return documents(c)
 }
 
-// ResetConfig is the file for kubeadm reset. The API is asked only briefly: an
+// Reset is the file for kubeadm reset. The API is asked only briefly: an
 // unfinished node may well have none.
-func ResetConfig() ([]byte, error) {
+func Reset() ([]byte, error) {
 	return documents(resetConfiguration{
 		APIVersion: apiVersion, Kind: "ResetConfiguration",
-		CRISocket: criSocket, Force: true, CleanupTmpDir: true,
+		CRISocket: CRISocket, Force: true, CleanupTmpDir: true,
 		Timeouts: timeouts{KubernetesAPICall: "20s", EtcdAPICall: "1m0s"},
 	})
 }
@@ -291,7 +291,7 @@ func Patches(n plan.Node, resolver string) map[string][]byte {
 	return map[string][]byte{"kubeletconfiguration+merge.yaml": kubelet}
 }
 
-const criSocket = "unix://" + layout.Containerd
+const CRISocket = "unix://" + layout.Containerd
 
 func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRegistration {
 	k := s.Kubernetes
@@ -305,11 +305,11 @@ func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRe
 	}
 	// Without node-ip the kubelet takes the address of the default route, which is
 	// the public one, and with an external cloud provider none at all.
-	args := []arg{{Name: "node-ip", Value: nodeIPs(n)}}
+	args := []Arg{{Name: "node-ip", Value: nodeIPs(n)}}
 	if k.CloudProvider != "" {
 		// For the kubelet alone: kube-controller-manager reads the flag only to refuse
 		// what is not external, and the API server has none.
-		args = append(args, arg{Name: "cloud-provider", Value: k.CloudProvider})
+		args = append(args, Arg{Name: "cloud-provider", Value: k.CloudProvider})
 	}
 	var taints *[]plan.Taint
 	marks, usual := plan.MarksOf(s, n, controlPlane), plan.KubeadmMarks(controlPlane)
@@ -317,10 +317,10 @@ func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRe
 		taints = &marks.Taints
 	}
 	if labels := kubeletLabels(marks.Without(usual)); labels != "" {
-		args = append(args, arg{Name: "node-labels", Value: labels})
+		args = append(args, Arg{Name: "node-labels", Value: labels})
 	}
 	return nodeRegistration{
-		Name: n.Name, CRISocket: criSocket,
+		Name: n.Name, CRISocket: CRISocket,
 		// Images that were baked or fetched beforehand are not asked for again.
 		ImagePullPolicy: "IfNotPresent", ImagePullSerial: false,
 		IgnorePreflightErrors: slices.Compact(ignore),
@@ -329,9 +329,9 @@ func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRe
 	}
 }
 
-// names are the extra names of the API server's certificate, the same on every
+// CertSANs are the extra names of the API server's certificate, the same on every
 // control plane; kubeadm adds the node's own and the endpoint.
-func names(in InitInput) []string {
+func CertSANs(in InitInput) []string {
 	sans := append([]string{"127.0.0.1"}, in.Cluster.Spec.Kubernetes.CertSANs...)
 	for _, e := range in.Cluster.Spec.Network.ElasticIPs {
 		sans = append(sans, e.Address.Addr().String())

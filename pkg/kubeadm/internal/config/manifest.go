@@ -1,4 +1,4 @@
-package kubeadm
+package config
 
 import (
 	"errors"
@@ -9,8 +9,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// argumentOf is the value of an argument in the manifest of a static pod, "" without one.
-func argumentOf(manifest []byte, name string) (string, error) {
+// FlagValue is the value of an argument in the manifest of a static pod, "" without one.
+func FlagValue(manifest []byte, name string) (string, error) {
 	_, command, err := commandOf(manifest)
 	if err != nil {
 		return "", err
@@ -23,8 +23,8 @@ func argumentOf(manifest []byte, name string) (string, error) {
 	return "", nil
 }
 
-// withArguments sets arguments in the manifest of a static pod.
-func withArguments(manifest []byte, args []arg) ([]byte, error) {
+// SetFlags sets arguments in the manifest of a static pod.
+func SetFlags(manifest []byte, args []Arg) ([]byte, error) {
 	document, command, err := commandOf(manifest)
 	if err != nil {
 		return nil, err
@@ -75,45 +75,15 @@ func below(n *yaml.Node, keys ...string) *yaml.Node {
 	return n
 }
 
-// withExtraArgs adds arguments of the API server to a ClusterConfiguration that lacks them.
-func withExtraArgs(configuration *yaml.Node, args []arg) (changed bool, err error) {
-	list := child(child(configuration, "apiServer", yaml.MappingNode), "extraArgs", yaml.SequenceNode)
-	if list == nil {
-		return false, errors.New("apiServer.extraArgs is not a list, as in " + apiVersion)
+// Image returns the image of a static pod. path names the manifest in errors.
+func Image(path string, manifest []byte) (string, error) {
+	var document yaml.Node
+	if err := yaml.Unmarshal(manifest, &document); err != nil {
+		return "", fmt.Errorf("reading %s: %w", path, err)
 	}
-	var have []arg
-	if err := list.Decode(&have); err != nil {
-		return false, fmt.Errorf("reading apiServer.extraArgs: %w", err)
+	image := below(&document, "spec", "containers", "", "image")
+	if image == nil {
+		return "", fmt.Errorf("%s names no image", path)
 	}
-	before := len(have)
-	for _, a := range args {
-		if slices.ContainsFunc(have, func(h arg) bool { return h.Name == a.Name }) {
-			continue
-		}
-		have = append(have, a)
-	}
-	if len(have) == before {
-		return false, nil
-	}
-	return true, list.Encode(have)
-}
-
-// child is the node of a key, which is made where it is missing; nil when it is of another
-// kind.
-func child(n *yaml.Node, key string, kind yaml.Kind) *yaml.Node {
-	if n == nil {
-		return nil
-	}
-	found := below(n, key)
-	if found == nil {
-		found = &yaml.Node{Kind: kind}
-		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, found)
-	}
-	if found.Kind == yaml.ScalarNode && found.Tag == "!!null" {
-		*found = yaml.Node{Kind: kind}
-	}
-	if found.Kind != kind {
-		return nil
-	}
-	return found
+	return image.Value, nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mustermetal/muster/pkg/discovery"
 	"github.com/mustermetal/muster/pkg/gossip"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/rpc"
 )
@@ -23,22 +24,22 @@ import (
 // connect opens what needs to know who this server is: keys, which it keeps in
 // the directory pki, gossip, and both ports.
 // revoked is the file of the instances that it refuses, have what it can give.
-func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artefacts, restores restoreServer, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*trust, bootstrap.Fabric, error) {
+func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artefacts, restores restoreServer, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*keys.Store, bootstrap.Fabric, error) {
 	var none bootstrap.Fabric
 	spec := c.Spec
-	keys, accept, err := deriveKeys(c)
+	secrets, err := keys.Derive(c)
 	if err != nil {
 		return nil, none, err
 	}
-	at, secrets := self.Node.Private, append([]identity.Keys{keys}, accept...)
-	t, err := openTrust(pki, keys, accept, spec.ID, identity.Subject{Inst: self.Inst, HW: self.HW, Name: self.Node.Name, IPs: []netip.Addr{at}})
+	at := self.Node.Private
+	t, err := keys.New(keys.Deps{
+		Dir: pki, RevokedFile: revoked, SpecID: spec.ID, Secrets: secrets, LastRestore: restoreFiles.Decision, Log: log,
+		Self: identity.Subject{Inst: self.Inst, HW: self.HW, Name: self.Node.Name, IPs: []netip.Addr{at}},
+	})
 	if err != nil {
 		return nil, none, err
 	}
-	refused, err := openRevokedFile(revoked, log)
-	if err != nil {
-		return nil, none, err
-	}
+	refused := t.Revocations()
 	enrolment, err := rpc.Listen(ctx, netip.AddrPortFrom(at, spec.Ports.Enrolment), "enrolment")
 	if err != nil {
 		return nil, none, err
@@ -47,18 +48,18 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close())
 	}
-	seen, err := joinGossip(ctx, c, t.members(), secrets, self, server.Settled, log)
+	seen, err := joinGossip(ctx, c, t.MemberKeys(), secrets, self, server.Settled, log)
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close(), agents.Close())
 	}
 	calls := calls{
-		Client:    rpc.NewClient(spec.Ports.Agents, func(inst string) *tls.Config { return refused.list.Client(t.agentClient(inst), nil) }, identify),
-		enrolment: rpc.NewClient(spec.Ports.Enrolment, t.enrolment.ClientConfig, identify), trust: t,
+		Client:    rpc.NewClient(spec.Ports.Agents, func(inst string) *tls.Config { return refused.List().Client(t.AgentClientConfig(inst), nil) }, keys.Identify),
+		enrolment: rpc.NewClient(spec.Ports.Enrolment, t.Enrolment().ClientConfig, keys.Identify), trust: t,
 	}
-	t.changed = func() error {
+	t.OnChange(func() error {
 		calls.Forget()
-		return seen.group.SetKeys(gossipKeys(t.members(), secrets))
-	}
+		return seen.group.SetKeys(keys.ForGossip(t.MemberKeys(), secrets))
+	})
 	have.link(calls.Client, func() []agent.Peer {
 		if !t.Enrolled() {
 			return nil
@@ -66,20 +67,20 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 		return sealedPeers(self.Inst, seen.Peers())
 	})
 	restores.self, restores.gossip, restores.calls = self, seen, calls
-	voter, members := restores.voter(spec, log), t.member(refused.identify)
-	knocks := rpc.WithRestore(rpc.EnrolmentHandler(toAnybody{server}, identify), identify, voter.Answer)
-	knocks.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, identify)) // encrypted, for a new server
+	voter, members := restores.voter(spec, log), t.RequireCurrentCA(refused.Identify)
+	knocks := rpc.WithRestore(rpc.EnrolmentHandler(toAnybody{server}, keys.Identify), keys.Identify, voter.Answer)
+	knocks.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, keys.Identify)) // encrypted, for a new server
 	run := func(ctx context.Context) error {
 		work, ctx := errgroup.WithContext(ctx)
-		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.enrolment.ServerConfig(), knocks, log) })
+		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.Enrolment().ServerConfig(), knocks, log) })
 		work.Go(func() error {
-			return rpc.Serve(ctx, agents, refused.list.Track(t.agentServer()), rpc.WithRestore(have.handler(server, members), members, voter.Answer), log)
+			return rpc.Serve(ctx, agents, refused.List().Track(t.AgentServerConfig()), rpc.WithRestore(have.handler(server, members), members, voter.Answer), log)
 		})
 		work.Go(func() error { return seen.run(ctx) })
-		work.Go(func() error { return refused.watch(ctx, calls.Forget) })
+		work.Go(func() error { return refused.Watch(ctx, calls.Forget) })
 		return work.Wait()
 	}
-	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Keys: memberKeys{t, refused, restoreFiles.Decision}, Calls: calls, Restore: voter, Run: run}, nil
+	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Keys: keys.Members{Store: t}, Calls: calls, Restore: voter, Run: run}, nil
 }
 
 // toAnybody answers on the enrolment port.
@@ -87,24 +88,15 @@ type toAnybody struct{ *bootstrap.Server }
 
 func (s toAnybody) Status(ctx context.Context) member.Status { return s.StatusForAnybody(ctx) }
 
-// deriveKeys are the keys of the secret, and of the other one while it changes.
-func deriveKeys(c cluster.Cluster) (keys identity.Keys, accept []identity.Keys, err error) {
-	if keys, err = identity.Derive(c.Secret, c.Spec.ID); err != nil || c.AcceptSecret == "" {
-		return keys, nil, err
-	}
-	other, err := identity.Derive(c.AcceptSecret, c.Spec.ID)
-	return keys, []identity.Keys{other}, err
-}
-
 // joinGossip opens gossip and the search for others.
 func joinGossip(ctx context.Context, c cluster.Cluster, members identity.MemberKeys, secrets []identity.Keys, self bootstrap.Self, settled func() bool, log *slog.Logger) (*gossipPeers, error) {
 	spec, at := c.Spec, self.Node.Private
 	seen := newGossipPeers(self.Inst, at, log)
-	keys, knock := gossipKeys(members, secrets)
+	use, knock := keys.ForGossip(members, secrets)
 	var err error
 	seen.group, err = gossip.Join(ctx, gossip.Config{
 		Inst: self.Inst, HW: self.HW, Address: at, Port: spec.Ports.Gossip,
-		Label: spec.ID[:16], Key: keys[0], Accept: keys[1:], Knock: knock, Member: seen.member, Switch: gossip.SwitchTag(self.Device.Switch),
+		Label: spec.ID[:16], Key: use[0], Accept: use[1:], Knock: knock, Member: seen.member, Switch: gossip.SwitchTag(self.Device.Switch),
 		Flags:  gossipFlags(bootstrap.Flags{Eligible: self.Eligible, Joining: spec.Join.CA != ""}),
 		Logger: log, Settled: settled, Conflict: seen.conflict,
 	})
@@ -116,7 +108,7 @@ func joinGossip(ctx context.Context, c cluster.Cluster, members identity.MemberK
 type calls struct {
 	*rpc.Client
 	enrolment *rpc.Client
-	trust     *trust
+	trust     *keys.Store
 }
 
 func (c calls) Fence(ctx context.Context, p agent.Peer, m []byte) ([][]byte, agent.Caller, error) {
@@ -135,7 +127,7 @@ func (c calls) Standing(ctx context.Context, p agent.Peer) (agent.Standing, erro
 // to the enrolment port for a peer that has not. Behind a closed door all peers have.
 func (c calls) Status(ctx context.Context, p agent.Peer) (member.Status, error) {
 	if c.trust.Enrolled() {
-		if s, err := c.Client.Status(ctx, p); err == nil || c.trust.members().State.Shut() {
+		if s, err := c.Client.Status(ctx, p); err == nil || c.trust.MemberKeys().State.Shut() {
 			return s, err
 		}
 	}

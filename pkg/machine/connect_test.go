@@ -15,6 +15,7 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/test/quiet"
@@ -25,7 +26,7 @@ type connected struct {
 	inst    string
 	revoked string // the file
 	at      netip.Addr
-	trust   *trust
+	trust   *keys.Store
 	fabric  bootstrap.Fabric
 }
 

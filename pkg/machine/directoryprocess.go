@@ -17,6 +17,7 @@ import (
 	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/kubeadm"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -78,7 +79,7 @@ func (f DirectoryFiles) Config(ctx context.Context) (directory.Config, error) {
 	c.Listen, c.Dial = ring.DirectoryConfigs()
 	go followKeys(ctx, f.Keys, ring)
 	c.Inst = ring.Inst()
-	c.PeerInst = instOf
+	c.PeerInst = keys.InstanceOf
 	if !p.Bootstrap {
 		return c, nil
 	}
@@ -172,18 +173,18 @@ func (f DirectoryFiles) readElection() (election.State, string, error) {
 // readKeyring reads the agent CA and this server's leaf of it.
 func readKeyring(dir string) (*identity.Keyring, error) {
 	var pem [3][]byte
-	for i, name := range []string{agentCAFile, leafFile, leafKeyFile} {
+	for i, name := range []string{keys.AgentCAFile, keys.LeafFile, keys.LeafKeyFile} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			return nil, unavailable(fmt.Errorf("reading the agent's keys: %w (muster.service gets them when it enrols)", err))
 		}
 		pem[i] = data
 	}
-	keys, err := readMemberKeys(dir)
+	members, err := keys.ReadMemberKeys(dir)
 	if err != nil {
 		return nil, ipc.OfKind(err, ErrConfig)
 	}
-	roots, _ := keys.Over(pem[0], nil)
+	roots, _ := members.Over(pem[0], nil)
 	ring, err := identity.ParseKeyring(roots, pem[1], pem[2])
 	if err != nil {
 		return nil, ipc.OfKind(fmt.Errorf("agent's keys in %s: %w", dir, err), ErrConfig)
@@ -197,4 +198,30 @@ func unavailable(err error) error {
 		return ipc.OfKind(err, ErrNotYet)
 	}
 	return err
+}
+
+// followKeys has the directory's process use what the agent stores, until ctx ends.
+func followKeys(ctx context.Context, dir string, ring *identity.Keyring) {
+	tick := time.NewTicker(2 * time.Second)
+	defer tick.Stop()
+	for seen := [2]time.Time{}; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		var now [2]time.Time
+		for i, name := range []string{keys.MemberKeysFile, keys.LeafFile} {
+			if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
+				now[i] = info.ModTime()
+			}
+		}
+		if now == seen {
+			continue
+		}
+		if next, err := readKeyring(dir); err == nil { // else the agent is between two files
+			ring.Take(next)
+			seen = now
+		}
+	}
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/host"
-	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/restore"
@@ -58,14 +58,14 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 	if err != nil || found.State == nil {
 		return bootstrap.Saved{}, cmp.Or(err, errors.New("the snapshot is not unpacked here, or lacks the decree: give the order again"))
 	}
-	cert, noCert := os.ReadFile(filepath.Join(dir, layout.PKI, agentCAFile))
-	key, noKey := os.ReadFile(filepath.Join(dir, layout.PKI, agentCAKeyFile))
-	keys, noKeys := os.ReadFile(filepath.Join(dir, layout.PKI, memberKeysFile))
+	cert, noCert := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAFile))
+	key, noKey := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAKeyFile))
+	members, noKeys := os.ReadFile(filepath.Join(dir, layout.PKI, keys.MemberKeysFile))
 	if noKeys == nil {
 		noKey = nil // it may be among them
 	}
 	spec, err := readSpec(dir+layout.Spec, found.State.SpecID)
-	return bootstrap.Saved{Fence: *found.State, AgentCA: slices.Concat(cert, key), Keys: keys, Spec: spec, Members: restore.Files{Root: dir}.Members(), Kubernetes: r.Version(life)}, errors.Join(err, noCert, noKey)
+	return bootstrap.Saved{Fence: *found.State, AgentCA: slices.Concat(cert, key), Keys: members, Spec: spec, Members: restore.Files{Root: dir}.Members(), Kubernetes: r.Version(life)}, errors.Join(err, noCert, noKey)
 }
 
 func (r restorer) CheckRestore(life election.Life) error {
@@ -109,25 +109,7 @@ func (s restoreServer) voter(spec cluster.Spec, log *slog.Logger) *restore.Voter
 	return &restore.Voter{Files: restoreFiles, Server: s, Call: s.calls.Restore, Self: self, Spec: spec, Now: time.Now, Log: log}
 }
 
-func (restoreServer) Notary() restore.Notary { return notaryIn(layout.PKI, true) }
-
-// notaryIn reads the keys in a directory. Without them it neither signs nor believes anything.
-func notaryIn(dir string, withLeaf bool) identity.Notary {
-	var files [4][]byte
-	for i, name := range []string{agentCAFile, agentCAKeyFile, leafFile, leafKeyFile} {
-		if i < 2 || withLeaf {
-			files[i], _ = os.ReadFile(filepath.Join(dir, name))
-		}
-	}
-	keys, err := readMemberKeys(dir)
-	if err != nil { // openTrust reports damaged files
-		return identity.Notary{}
-	}
-	roots, key := keys.Over(files[0], files[1])
-	n, _ := identity.ParseNotary(roots, key, files[2], files[3])
-	n.Settled = keys.Settled
-	return n
-}
+func (restoreServer) Notary() restore.Notary { return keys.Notary(layout.PKI, true) }
 
 func (s restoreServer) InSight() (all []agent.Peer) {
 	for _, p := range s.gossip.Peers() {
@@ -171,27 +153,27 @@ func (s restoreServer) Look(ctx context.Context) restore.View {
 }
 
 func (s restoreServer) Open(ctx context.Context, from restore.Source, keyFile []byte) (u restore.Unpacked, err error) {
-	var keys []age.Identity
+	var identities []age.Identity
 	if keyFile != nil {
-		if keys, err = age.ParseIdentities(bytes.NewReader(keyFile)); err != nil { // which may show the key
+		if identities, err = age.ParseIdentities(bytes.NewReader(keyFile)); err != nil { // which may show the key
 			return u, errors.New("the file of --key is not one that age-keygen wrote")
 		}
 	}
 	if key, err := snapshotKey(); err == nil {
-		keys = append(keys, key)
+		identities = append(identities, key)
 	}
 	if from.File == "" {
 		if from.File, err = s.fetch(ctx, from); err != nil {
 			return u, err
 		}
 	}
-	if u.Snapshot, err = snapshot.UnpackTo(from.File, kubeadm.Unpacked, keys...); errors.Is(err, snapshot.ErrOtherCluster) {
+	if u.Snapshot, err = snapshot.UnpackTo(from.File, kubeadm.Unpacked, identities...); errors.Is(err, snapshot.ErrOtherCluster) {
 		return u, errors.New("no key here opens the snapshot: it belongs to another cluster, or --key is none of its recipients")
 	} else if err != nil {
 		return u, fmt.Errorf("the snapshot cannot be used: %w; name another with --from", err)
 	}
 	saved, err := s.Saved(election.Life{Snapshot: u.SHA256})
-	u.Members, u.Notary = saved.Members, notaryIn(kubeadm.Unpacked(u.SHA256)+layout.PKI, false)
+	u.Members, u.Notary = saved.Members, keys.Notary(kubeadm.Unpacked(u.SHA256)+layout.PKI, false)
 	return u, cmp.Or(err, s.fits(saved, kubeadm.Unpacked(u.SHA256)), durable.Flush(layout.RestoreWork))
 }
 

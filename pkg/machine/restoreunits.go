@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/restore"
 	"github.com/mustermetal/muster/pkg/rpc"
 )
@@ -47,7 +48,7 @@ func AddRestoreTraces(ctx context.Context, c cluster.Cluster, t *bootstrap.Trace
 	}
 	if !s.Stopped && !outlived() && t.State != nil {
 		if calls, err := callsOfUnit(c, *t.State); err == nil {
-			s = restore.Latest(ctx, calls.Restore, notaryIn(layout.PKI, false), bootstrap.Informants(restoreFiles.Members(), nil, t.State.Inst, true), s)
+			s = restore.Latest(ctx, calls.Restore, keys.Notary(layout.PKI, false), bootstrap.Informants(restoreFiles.Members(), nil, t.State.Inst, true), s)
 		}
 	}
 	if outlived() {
@@ -58,11 +59,11 @@ func AddRestoreTraces(ctx context.Context, c cluster.Cluster, t *bootstrap.Trace
 
 // callsOfUnit has the keys of the agent, and changes none of its files.
 func callsOfUnit(c cluster.Cluster, s election.State) (calls, error) {
-	keys, accept, err := deriveKeys(c)
+	secrets, err := keys.Derive(c)
 	if err != nil {
 		return calls{}, err
 	}
-	knock, err := enrolmentRing(keys, append(accept, keys), identity.Subject{Inst: s.Inst, HW: s.Hardware.HW})
-	t := &trust{agents: notaryIn(layout.PKI, true).Keyring()}
-	return calls{Client: rpc.NewClient(c.Spec.Ports.Agents, t.agentClient, identify), enrolment: rpc.NewClient(c.Spec.Ports.Enrolment, knock.ClientConfig, identify), trust: t}, err
+	knock, err := keys.EnrolmentRing(secrets[0], secrets, identity.Subject{Inst: s.Inst, HW: s.Hardware.HW})
+	t := keys.ClientOnly(layout.PKI)
+	return calls{Client: rpc.NewClient(c.Spec.Ports.Agents, t.AgentClientConfig, keys.Identify), enrolment: rpc.NewClient(c.Spec.Ports.Enrolment, knock.ClientConfig, keys.Identify), trust: t}, err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/rpc"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -28,21 +29,21 @@ func ShakeHands(ctx context.Context, spec cluster.Spec, secrets []cluster.Secret
 	if err != nil {
 		return err
 	}
-	_, err = rpc.NewClient(spec.Ports.Enrolment, ring.ClientConfig, identify).Status(ctx, agent.Peer{Inst: other.Inst, Address: other.Address})
+	_, err = rpc.NewClient(spec.Ports.Enrolment, ring.ClientConfig, keys.Identify).Status(ctx, agent.Peer{Inst: other.Inst, Address: other.Address})
 	return err
 }
 
 // EnrolmentRing is a certificate by the first of the secrets, and belief in all of them.
 func EnrolmentRing(specID string, secrets []cluster.Secret, self identity.Subject) (*identity.Keyring, error) {
-	var keys []identity.Keys
+	var derived []identity.Keys
 	for _, s := range secrets {
 		k, err := identity.Derive(s, specID)
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, k)
+		derived = append(derived, k)
 	}
-	return enrolmentRing(keys[0], keys, self)
+	return keys.EnrolmentRing(derived[0], derived, self)
 }
 
 // ReplaceClusterFile replaces the cluster file and starts the agent anew, which reads it once.

@@ -1,12 +1,10 @@
-package machine
+package keys
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"errors"
 	"io/fs"
-	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -20,8 +18,6 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/identity"
-	"github.com/mustermetal/muster/pkg/member"
-	"github.com/mustermetal/muster/pkg/rpc"
 )
 
 const trustSpec = "5b0c0000000000000000000000000001"
@@ -32,13 +28,13 @@ var loopback = netip.MustParseAddr("127.0.0.1")
 func id(digit string) string { return strings.Repeat(digit, 32) }
 
 // trustAt opens a server's keys as connect does; dir is its disk.
-func trustAt(t *testing.T, dir, spec, inst string) *trust {
+func trustAt(t *testing.T, dir, spec, inst string) *Store {
 	t.Helper()
 	return trustBy(t, 7, dir, spec, inst)
 }
 
 // trustBy is trustAt with a secret of this byte.
-func trustBy(t *testing.T, b byte, dir, spec, inst string) *trust {
+func trustBy(t *testing.T, b byte, dir, spec, inst string) *Store {
 	t.Helper()
 	secret, err := cluster.NewSecret(bytes.NewReader(bytes.Repeat([]byte{b}, 64)))
 	if err != nil {
@@ -48,7 +44,10 @@ func trustBy(t *testing.T, b byte, dir, spec, inst string) *trust {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened, err := openTrust(dir, keys, nil, spec, identity.Subject{Inst: inst, HW: id("b"), Name: "n", IPs: []netip.Addr{loopback}})
+	opened, err := New(Deps{
+		Dir: dir, SpecID: spec, Secrets: []identity.Keys{keys}, LastRestore: func() ([]byte, error) { return nil, nil },
+		Self: identity.Subject{Inst: inst, HW: id("b"), Name: "n", IPs: []netip.Addr{loopback}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +55,7 @@ func trustBy(t *testing.T, b byte, dir, spec, inst string) *trust {
 }
 
 // leading is a server that made its agent CA and leads with it.
-func leading(t *testing.T, dir, inst string) (*trust, string) {
+func leading(t *testing.T, dir, inst string) (*Store, string) {
 	t.Helper()
 	leader := trustAt(t, dir, trustSpec, inst)
 	pin, err := leader.EnsureAgentCA()
@@ -70,7 +69,7 @@ func leading(t *testing.T, dir, inst string) (*trust, string) {
 	return leader, pin
 }
 
-func enrolSelf(t *testing.T, signer, joiner *trust, inst, pin string) {
+func enrolSelf(t *testing.T, signer, joiner *Store, inst, pin string) {
 	t.Helper()
 	csr, err := joiner.CSR()
 	if err != nil {
@@ -85,96 +84,11 @@ func enrolSelf(t *testing.T, signer, joiner *trust, inst, pin string) {
 	}
 }
 
-// answering signs with a trust, as the flow does.
-type answering struct {
-	rpc.Serving
-	trust *trust
-	from  agent.Caller
-}
-
-func (a *answering) Fence(context.Context, agent.Caller, []byte) ([][]byte, error) { return nil, nil }
-func (a *answering) Status(context.Context) member.Status {
-	return member.Status{Member: member.Member{Name: "cp1"}}
-}
-func (a *answering) Enrol(_ context.Context, from agent.Caller, r agent.EnrolRequest) (agent.Enrolment, error) {
-	a.from = from
-	return a.trust.Sign(from, r.CSR)
-}
-func (a *answering) Standing(context.Context, agent.Caller) (agent.Standing, error) {
-	return agent.Standing{}, nil
-}
-func (a *answering) Members(context.Context) ([]member.Member, error) {
-	return []member.Member{{Name: "cp1"}}, nil
-}
-
-// TestEnrolment: over both real ports, a server without an agent certificate gets
-// one by its secret alone, and from then on reaches the agent port.
-func TestEnrolment(t *testing.T) {
-	leader, pin := leading(t, t.TempDir(), id("a"))
-	joiner := trustAt(t, t.TempDir(), trustSpec, id("c"))
-	answers := &answering{trust: leader}
-	listen := func() (net.Listener, uint16) {
-		l, err := rpc.Listen(t.Context(), netip.AddrPortFrom(loopback, 0), "agents")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l, l.Addr().(*net.TCPAddr).AddrPort().Port()
-	}
-	enrolment, enrolmentPort := listen()
-	agents, agentPort := listen()
-	log := slog.New(slog.DiscardHandler)
-	go func() {
-		_ = rpc.Serve(t.Context(), enrolment, leader.enrolment.ServerConfig(), rpc.EnrolmentHandler(answers, identify), log)
-	}()
-	go func() {
-		_ = rpc.Serve(t.Context(), agents, leader.agentServer(), rpc.AgentHandler(answers, identify), log)
-	}()
-	peer := agent.Peer{Inst: id("a"), Address: loopback}
-	calls := calls{
-		enrolment: rpc.NewClient(enrolmentPort, joiner.enrolment.ClientConfig, identify),
-		Client:    rpc.NewClient(agentPort, joiner.agentClient, identify),
-		trust:     joiner,
-	}
-
-	if _, err := calls.Members(t.Context(), peer); err == nil {
-		t.Error("the agent port answered a server that has not enrolled")
-	}
-	if s, err := calls.Status(t.Context(), peer); err != nil || s.Name != "cp1" {
-		t.Errorf("status before enrolling: %+v, %v", s, err)
-	}
-	csr, err := joiner.CSR()
-	if err != nil {
-		t.Fatal(err)
-	}
-	e, err := calls.Enrol(t.Context(), peer, agent.EnrolRequest{CSR: csr})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if answers.from.Inst != id("c") || answers.from.HW != id("b") {
-		t.Errorf("the signer was asked by %+v", answers.from)
-	}
-	if err := joiner.Install(e, pin); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := calls.Members(t.Context(), peer); err != nil {
-		t.Errorf("the agent port refuses an enrolled server: %v", err)
-	}
-	if joiner.CanSign() {
-		t.Error("a server that only enrolled can sign")
-	}
-	// Another cluster's agents, with an agent CA of their own, are kept out.
-	stranger, _ := leading(t, t.TempDir(), id("d"))
-	other := rpc.NewClient(agentPort, stranger.agentClient, identify)
-	if _, err := other.Members(t.Context(), peer); err == nil {
-		t.Error("the agent port answered an agent of another CA")
-	}
-}
-
 // TestAgentPortBeforeEnrolment: a server that has no certificate yet refuses
 // every caller on the agent port, and calls nobody there.
 func TestAgentPortBeforeEnrolment(t *testing.T) {
 	fresh := trustAt(t, t.TempDir(), trustSpec, id("c"))
-	if _, err := fresh.agentServer().GetConfigForClient(nil); err == nil {
+	if _, err := fresh.AgentServerConfig().GetConfigForClient(nil); err == nil {
 		t.Error("the agent port serves before enrolment")
 	}
 	if fresh.Enrolled() || fresh.CanSign() {
@@ -225,7 +139,7 @@ func TestPins(t *testing.T) {
 	if joiner.Enrolled() || joiner.CanSign() {
 		t.Error("something that is not pinned is used")
 	}
-	want := []string{leafKeyFile, candidateCA, candidateCAKey}
+	want := []string{LeafKeyFile, candidateCA, candidateCAKey}
 	slices.Sort(want)
 	if diff := cmp.Diff(want, files(t, dir)); diff != "" {
 		t.Errorf("files (-want +got):\n%s", diff)
@@ -309,7 +223,7 @@ func TestAnotherSecret(t *testing.T) {
 	if err := handshake(before.enrolment.ClientConfig(id("1")), after.enrolment.ServerConfig()); err == nil {
 		t.Error("the enrolment port takes who has the old secret")
 	}
-	if err := handshake(before.agentClient(id("1")), after.agentServer()); err != nil {
+	if err := handshake(before.AgentClientConfig(id("1")), after.AgentServerConfig()); err != nil {
 		t.Errorf("the agents' port refuses one that enrolled: %v", err)
 	}
 }
@@ -380,7 +294,7 @@ func TestHandOver(t *testing.T) {
 	if err := second.AdoptAgentCA(opened, pin); err != nil {
 		t.Fatal(err)
 	}
-	for name, signer := range map[string]*trust{"at once": second, "after a restart": trustAt(t, dir, trustSpec, id("c"))} {
+	for name, signer := range map[string]*Store{"at once": second, "after a restart": trustAt(t, dir, trustSpec, id("c"))} {
 		third := trustAt(t, t.TempDir(), trustSpec, id("d"))
 		if !signer.CanSign() {
 			t.Fatalf("%s: it cannot sign", name)
@@ -407,13 +321,13 @@ func TestHandOver(t *testing.T) {
 func TestFormerLife(t *testing.T) {
 	dir := t.TempDir()
 	_, pin := leading(t, dir, id("a"))
-	oldKey := read(t, dir, leafKeyFile)
+	oldKey := read(t, dir, LeafKeyFile)
 	next := trustAt(t, dir, trustSpec, id("e"))
 	if next.Enrolled() {
 		t.Error("the certificate of another instance is used")
 	}
 	enrolSelf(t, next, next, id("e"), pin)
-	if bytes.Equal(oldKey, read(t, dir, leafKeyFile)) {
+	if bytes.Equal(oldKey, read(t, dir, LeafKeyFile)) {
 		t.Error("two instances share a private key")
 	}
 
@@ -421,7 +335,7 @@ func TestFormerLife(t *testing.T) {
 	if fresh.Enrolled() || fresh.CanSign() {
 		t.Error("another cluster's keys are used")
 	}
-	for _, name := range []string{agentCAKeyFile, leafFile, leafKeyFile, agentCAFile} {
+	for _, name := range []string{AgentCAKeyFile, LeafFile, LeafKeyFile, AgentCAFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s of another cluster: %v", name, err)
 		}
@@ -430,7 +344,7 @@ func TestFormerLife(t *testing.T) {
 
 // TestDamagedKeys: what to do about a damaged file is in the error.
 func TestDamagedKeys(t *testing.T) {
-	for name, remedy := range map[string]string{leafFile: "remove " + leafFile, agentCAFile: "remove " + agentCAFile, agentCAKeyFile: "remove " + agentCAKeyFile} {
+	for name, remedy := range map[string]string{LeafFile: "remove " + LeafFile, AgentCAFile: "remove " + AgentCAFile, AgentCAKeyFile: "remove " + AgentCAKeyFile} {
 		dir := t.TempDir()
 		leading(t, dir, id("a"))
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("zeros"), 0o600); err != nil {
@@ -444,7 +358,7 @@ func TestDamagedKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = openTrust(dir, keys, nil, trustSpec, identity.Subject{Inst: id("a"), HW: id("b")})
+		_, err = New(Deps{Dir: dir, SpecID: trustSpec, Secrets: []identity.Keys{keys}, Self: identity.Subject{Inst: id("a"), HW: id("b")}})
 		if err == nil || !strings.Contains(err.Error(), remedy) || !strings.Contains(err.Error(), dir) {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -1,4 +1,4 @@
-package machine
+package keys
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/identity"
@@ -13,7 +14,7 @@ import (
 
 // EnsureAgentCA makes the agent CA this server would lead with, once. It signs
 // nothing until a decree names its hash.
-func (t *trust) EnsureAgentCA() (string, error) {
+func (t *Store) EnsureAgentCA() (string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.ca != nil {
@@ -46,8 +47,8 @@ func (t *trust) EnsureAgentCA() (string, error) {
 
 // AgentCA returns certificate and key for another control plane. Once that CA was replaced,
 // the key is among the members' keys.
-func (t *trust) AgentCA() ([]byte, error) {
-	if keys := t.members(); keys.State.CA > 0 {
+func (t *Store) AgentCA() ([]byte, error) {
+	if keys := t.MemberKeys(); keys.State.CA > 0 {
 		return keys.Lineage[0], nil
 	}
 	ca := t.authority()
@@ -62,15 +63,15 @@ func (t *trust) AgentCA() ([]byte, error) {
 }
 
 // AdoptAgentCA stores the agent CA, if it is the pinned one.
-func (t *trust) AdoptAgentCA(bundle []byte, pinned string) error {
+func (t *Store) AdoptAgentCA(bundle []byte, pinned string) error {
 	t.changing.Lock()
 	defer t.changing.Unlock()
 	cert, key, err := splitPair(bundle)
 	if err != nil {
 		return err
 	}
-	if first, err := identity.ParseCertificate(cert); err == nil && identity.Hash(first) == pinned && (len(key) == 0 || t.members().State.CA > 0) {
-		return t.write(agentCAFile, cert)
+	if first, err := identity.ParseCertificate(cert); err == nil && identity.Hash(first) == pinned && (len(key) == 0 || t.MemberKeys().State.CA > 0) {
+		return t.write(AgentCAFile, cert)
 	}
 	ca, err := identity.ParseAuthority(cert, key)
 	if err != nil {
@@ -88,7 +89,7 @@ func splitPair(bundle []byte) (cert, key []byte, err error) {
 	return pem.EncodeToMemory(block), rest, nil
 }
 
-func (t *trust) adopt(ca *identity.Authority, pinned string) error {
+func (t *Store) adopt(ca *identity.Authority, pinned string) error {
 	if ca.Hash() != pinned {
 		return fmt.Errorf("the agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
 	}
@@ -96,10 +97,10 @@ func (t *trust) adopt(ca *identity.Authority, pinned string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.write(agentCAKeyFile, key); err != nil {
+	if err := t.write(AgentCAKeyFile, key); err != nil {
 		return err
 	}
-	if err := t.write(agentCAFile, ca.CertPEM()); err != nil {
+	if err := t.write(AgentCAFile, ca.CertPEM()); err != nil {
 		return err
 	}
 	t.mu.Lock()
@@ -108,17 +109,17 @@ func (t *trust) adopt(ca *identity.Authority, pinned string) error {
 	return nil
 }
 
-func (t *trust) authority() *identity.Authority {
+func (t *Store) authority() *identity.Authority {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.ca
 }
 
 // CanSign says whether this server holds the agent CA.
-func (t *trust) CanSign() bool { return t.authority() != nil }
+func (t *Store) CanSign() bool { return t.authority() != nil }
 
 // Lead makes the candidate agent CA the agent CA, once the decree names it.
-func (t *trust) Lead(pinned string) error {
+func (t *Store) Lead(pinned string) error {
 	if ca := t.authority(); ca != nil {
 		if ca.Hash() != pinned {
 			return fmt.Errorf("this server's agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
@@ -140,10 +141,28 @@ func (t *trust) Lead(pinned string) error {
 // Keep drops the leaf and the agent CA that are not of the pinned one: a decree
 // was superseded, and what its leader signed is worth nothing any more. The key
 // of the leaf stays: it is this instance's.
-func (t *trust) Keep(pinned string) error {
+func (t *Store) Keep(pinned string) error {
 	_, ca, err := t.readAgentCA()
 	if err != nil || ca == nil || pinned == "" || identity.Hash(ca) == pinned {
 		return err
 	}
-	return cmp.Or(t.remove(memberKeysFile, agentCAKeyFile, leafFile, agentCAFile), t.reload())
+	return cmp.Or(t.remove(MemberKeysFile, AgentCAKeyFile, LeafFile, AgentCAFile), t.reload())
+}
+
+// Notary reads the keys in a directory. Without them it neither signs nor believes anything.
+func Notary(dir string, withLeaf bool) identity.Notary {
+	var files [4][]byte
+	for i, name := range []string{AgentCAFile, AgentCAKeyFile, LeafFile, LeafKeyFile} {
+		if i < 2 || withLeaf {
+			files[i], _ = os.ReadFile(filepath.Join(dir, name))
+		}
+	}
+	keys, err := ReadMemberKeys(dir)
+	if err != nil { // New reports damaged files
+		return identity.Notary{}
+	}
+	roots, key := keys.Over(files[0], files[1])
+	n, _ := identity.ParseNotary(roots, key, files[2], files[3])
+	n.Settled = keys.Settled
+	return n
 }

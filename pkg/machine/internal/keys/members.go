@@ -1,14 +1,12 @@
-package machine
+package keys
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/durable"
@@ -17,41 +15,37 @@ import (
 	"github.com/mustermetal/muster/pkg/revocation"
 )
 
-// memberKeys implements bootstrap.MemberKeys, on the files of trust.
-type memberKeys struct {
-	*trust
-	refused  *revokedFile
-	decision func() ([]byte, error) // the last on a restore
-}
+// Members implements bootstrap.MemberKeys on the files of a Store.
+type Members struct{ *Store }
 
-// readMemberKeys returns the zero value where there is no file.
-func readMemberKeys(dir string) (identity.MemberKeys, error) {
-	path := filepath.Join(dir, memberKeysFile)
+// ReadMemberKeys returns the zero value where there is no file.
+func ReadMemberKeys(dir string) (identity.MemberKeys, error) {
+	path := filepath.Join(dir, MemberKeysFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return identity.MemberKeys{}, nil
 	}
 	keys, unread := identity.ParseMemberKeys(data)
 	if err == nil && unread != nil {
-		err = fmt.Errorf("%s: %w (remove it and %s, and restart muster.service: this server enrols again)", path, unread, leafFile)
+		err = fmt.Errorf("%s: %w (remove it and %s, and restart muster.service: this server enrols again)", path, unread, LeafFile)
 	}
 	return keys, err
 }
 
-func (t *trust) members() identity.MemberKeys {
+func (t *Store) MemberKeys() identity.MemberKeys {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.keys
 }
 
 // store writes the keys, and has everything use them.
-func (t *trust) store(keys identity.MemberKeys) error {
+func (t *Store) store(keys identity.MemberKeys) error {
 	data, err := keys.Marshal(true)
 	if err == nil {
-		err = t.write(memberKeysFile, data)
+		err = t.write(MemberKeysFile, data)
 	}
 	if err == nil && keys.CAKeys != nil {
-		err = t.remove(agentCAKeyFile) // it is among them while it is needed
+		err = t.remove(AgentCAKeyFile) // it is among them while it is needed
 	}
 	if err != nil {
 		return err
@@ -59,8 +53,8 @@ func (t *trust) store(keys identity.MemberKeys) error {
 	return t.reload()
 }
 
-func (t *trust) reload() error {
-	next := trust{dir: t.dir, self: t.self, specID: t.specID}
+func (t *Store) reload() error {
+	next := Store{dir: t.dir, self: t.self, specID: t.specID}
 	if err := next.load(); err != nil {
 		return err
 	}
@@ -72,8 +66,8 @@ func (t *trust) reload() error {
 
 // follow takes the CAs of an enrolment that has more than the decree's. The rest of their keys
 // comes with the first question for them, as the state has no serial.
-func (t *trust) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, error) {
-	own := t.members()
+func (t *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, error) {
+	own := t.MemberKeys()
 	lineage, err := identity.SplitLineage(e.CA)
 	if err != nil || len(lineage) == 1 && own.State.CA == 0 {
 		return own, err
@@ -90,16 +84,16 @@ func (t *trust) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, e
 	return keys, nil
 }
 
-func (k memberKeys) State() member.KeyState { return k.members().State }
+func (k Members) State() member.KeyState { return k.MemberKeys().State }
 
-func (k memberKeys) Advance(state member.KeyState) error {
+func (k Members) Advance(state member.KeyState) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
-	own, ca := k.members(), k.authority()
+	own, ca := k.MemberKeys(), k.authority()
 	if ca == nil || state.Compare(own.State) <= 0 {
 		return fmt.Errorf("this server does not hold the agent CA, or its keys have changed meanwhile: %w", agent.ErrNotReady)
 	}
-	decision, err := k.decision()
+	decision, err := k.lastRestore()
 	if err != nil {
 		return err
 	}
@@ -110,20 +104,20 @@ func (k memberKeys) Advance(state member.KeyState) error {
 	return k.store(next)
 }
 
-func (k memberKeys) Export(controlPlane bool) ([]byte, error) {
-	own := k.members()
+func (k Members) Export(controlPlane bool) ([]byte, error) {
+	own := k.MemberKeys()
 	if own.State.Serial == 0 || controlPlane && own.State.CA > 0 && own.CAKeys == nil {
 		return nil, fmt.Errorf("this control plane has not got all keys yet: %w", agent.ErrNotReady)
 	}
 	return own.Marshal(controlPlane)
 }
 
-func (k memberKeys) Import(data []byte) error {
+func (k Members) Import(data []byte) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
 	keys, err := identity.ParseMemberKeys(data)
 	_, first, unread := k.readAgentCA()
-	switch own := k.members(); {
+	switch own := k.MemberKeys(); {
 	case err != nil || unread != nil || keys.State.Compare(own.State) <= 0:
 		return errors.Join(err, unread)
 	case first == nil || !keys.Continues(own, identity.Hash(first)):
@@ -132,22 +126,22 @@ func (k memberKeys) Import(data []byte) error {
 	return k.store(keys)
 }
 
-func (k memberKeys) Stale() bool {
+func (k Members) Stale() bool {
 	ring := k.ring()
 	return ring == nil || ring.Stale()
 }
 
-func (k memberKeys) Revoke(all []member.Revoked) error {
+func (k Members) Revoke(all []member.Revoked) error {
 	data, err := revocation.Marshal(all)
-	if err = errors.Join(err, os.MkdirAll(filepath.Dir(k.refused.path), 0o700)); err != nil {
+	if err = errors.Join(err, os.MkdirAll(filepath.Dir(k.revoked.path), 0o700)); err != nil {
 		return err
 	}
-	return durable.WriteFile(k.refused.path, data, 0o600)
+	return durable.WriteFile(k.revoked.path, data, 0o600)
 }
 
-// gossipKeys are those that gossip uses, the first, and accepts, and those that only let a server
+// ForGossip are those that gossip uses, the first, and accepts, and those that only let a server
 // knock. secrets are those of the user-data.
-func gossipKeys(members identity.MemberKeys, secrets []identity.Keys) (keys, knock [][]byte) {
+func ForGossip(members identity.MemberKeys, secrets []identity.Keys) (keys, knock [][]byte) {
 	for _, s := range secrets {
 		knock = append(knock, s.Gossip())
 	}
@@ -162,30 +156,4 @@ func gossipKeys(members identity.MemberKeys, secrets []identity.Keys) (keys, kno
 		}
 	}
 	return keys, knock
-}
-
-// followKeys has the directory's process use what the agent stores, until ctx ends.
-func followKeys(ctx context.Context, dir string, ring *identity.Keyring) {
-	tick := time.NewTicker(2 * time.Second)
-	defer tick.Stop()
-	for seen := [2]time.Time{}; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		var now [2]time.Time
-		for i, name := range []string{memberKeysFile, leafFile} {
-			if info, err := os.Stat(filepath.Join(dir, name)); err == nil {
-				now[i] = info.ModTime()
-			}
-		}
-		if now == seen {
-			continue
-		}
-		if next, err := readKeyring(dir); err == nil { // else the agent is between two files
-			ring.Take(next)
-			seen = now
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package machine
+package keys
 
 import (
 	"context"
@@ -11,16 +11,15 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
-	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/revocation"
 )
 
-// revokedPeriod is how often the agent looks whether there is another list: the
+// RevocationPollInterval is how often the agent looks whether there is another list: the
 // directory's process writes it, or, on a worker, the agent itself.
-const revokedPeriod = time.Second
+const RevocationPollInterval = time.Second
 
-// revokedFile keeps the list of revoked instances as the file says.
-type revokedFile struct {
+// Revocations keeps the list of revoked instances as the file says.
+type Revocations struct {
 	path string
 	list *revocation.List
 	log  *slog.Logger
@@ -29,19 +28,13 @@ type revokedFile struct {
 
 // openRevokedFile reads the file; none is an empty list. A damaged one is an error: this
 // server would let somebody in whom it refused before.
-func openRevokedFile(path string, log *slog.Logger) (*revokedFile, error) {
-	b := &revokedFile{path: path, log: log, list: revocation.NewList(instOf)}
+func openRevokedFile(path string, log *slog.Logger) (*Revocations, error) {
+	b := &Revocations{path: path, log: log, list: revocation.NewList(InstanceOf)}
 	return b, b.read()
 }
 
-// instOf reads the instance of a verified connection.
-func instOf(cs tls.ConnectionState) (string, error) {
-	inst, _, err := identity.PeerOf(cs)
-	return inst, err
-}
-
 // read takes a file that changed.
-func (b *revokedFile) read() error {
+func (b *Revocations) read() error {
 	info, err := os.Stat(b.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -69,9 +62,9 @@ func (b *revokedFile) read() error {
 	return nil
 }
 
-// watch follows the file until ctx ends; forget closes this agent's own calls.
-func (b *revokedFile) watch(ctx context.Context, forget func()) error {
-	tick := time.NewTicker(revokedPeriod)
+// Watch follows the file until ctx ends; forget closes this agent's own calls.
+func (b *Revocations) Watch(ctx context.Context, forget func()) error {
+	tick := time.NewTicker(RevocationPollInterval)
 	defer tick.Stop()
 	said, before := "", len(b.list.Insts())
 	for {
@@ -94,11 +87,14 @@ func (b *revokedFile) watch(ctx context.Context, forget func()) error {
 	}
 }
 
-// identify reads the caller, and refuses each request of one that was removed.
-func (b *revokedFile) identify(cs tls.ConnectionState) (agent.Caller, error) {
-	from, err := identify(cs)
+// Identify reads the caller, and refuses each request of one that was removed.
+func (b *Revocations) Identify(cs tls.ConnectionState) (agent.Caller, error) {
+	from, err := Identify(cs)
 	if err == nil {
 		err = b.list.Check(from.Inst)
 	}
 	return from, err
 }
+
+// List returns the revoked instances and their tracked connections.
+func (b *Revocations) List() *revocation.List { return b.list }

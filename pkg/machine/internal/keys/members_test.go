@@ -1,4 +1,4 @@
-package machine
+package keys
 
 import (
 	"bytes"
@@ -10,16 +10,14 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-func keysOf(t *trust) memberKeys {
-	return memberKeys{trust: t, decision: func() ([]byte, error) { return nil, nil }}
-}
+func keysOf(t *Store) Members { return Members{t} }
 
 // talk says whether two members accept each other on the agent port.
-func talk(a, b *trust) error {
-	return errors.Join(handshake(a.agentClient(b.self.Inst), b.agentServer()), handshake(b.agentClient(a.self.Inst), a.agentServer()))
+func talk(a, b *Store) error {
+	return errors.Join(handshake(a.AgentClientConfig(b.self.Inst), b.AgentServerConfig()), handshake(b.AgentClientConfig(a.self.Inst), a.AgentServerConfig()))
 }
 
-func handOver(t *testing.T, from, to *trust, controlPlane bool) {
+func handOver(t *testing.T, from, to *Store, controlPlane bool) {
 	t.Helper()
 	keys, err := keysOf(from).Export(controlPlane)
 	if err == nil {
@@ -35,7 +33,7 @@ func handOver(t *testing.T, from, to *trust, controlPlane bool) {
 func TestMemberKeys(t *testing.T) {
 	plane, pin := leading(t, t.TempDir(), id("1"))
 	worker, sleeper, removed := trustAt(t, t.TempDir(), trustSpec, id("2")), trustAt(t, t.TempDir(), trustSpec, id("3")), trustAt(t, t.TempDir(), trustSpec, id("4"))
-	for _, s := range []*trust{worker, sleeper, removed} {
+	for _, s := range []*Store{worker, sleeper, removed} {
 		enrolSelf(t, plane, s, s.self.Inst, pin)
 	}
 	if ca, err := plane.AgentCA(); err != nil || removed.AdoptAgentCA(ca, pin) != nil {
@@ -62,13 +60,13 @@ func TestMemberKeys(t *testing.T) {
 				t.Fatalf("%+v: the worker has %+v, signs: %v; %v", state, keysOf(worker).State(), worker.CanSign(), err)
 			}
 		}
-		now := worker.members().Gossip
+		now := worker.MemberKeys().Gossip
 		if len(now) != 1 || len(now[0]) != 32 || slices.ContainsFunc(gossip, func(k []byte) bool { return bytes.Equal(k, now[0]) }) {
 			t.Errorf("with CA %d gossip has %d keys, or one that it had", ca, len(now))
 		}
 		gossip = append(gossip, now...)
 	}
-	if bytes.Contains(read(t, worker.dir, memberKeysFile), []byte("caKeys")) || slices.Contains(files(t, plane.dir), agentCAKeyFile) {
+	if bytes.Contains(read(t, worker.dir, MemberKeysFile), []byte("caKeys")) || slices.Contains(files(t, plane.dir), AgentCAKeyFile) {
 		t.Error("the worker has the key of a CA, or the control plane that of the first")
 	}
 
@@ -76,7 +74,7 @@ func TestMemberKeys(t *testing.T) {
 		t.Error("a certificate of the first CA is still good")
 	}
 	enrolSelf(t, plane, sleeper, id("3"), pin)
-	if handOver(t, plane, sleeper, false); talk(sleeper, worker) != nil || !bytes.Equal(sleeper.members().Gossip[0], gossip[2]) {
+	if handOver(t, plane, sleeper, false); talk(sleeper, worker) != nil || !bytes.Equal(sleeper.MemberKeys().Gossip[0], gossip[2]) {
 		t.Error("the worker that slept is not back")
 	}
 	// The control plane that was removed leads a member neither back nor aside.

@@ -13,10 +13,9 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/discovery"
-	"github.com/mustermetal/muster/pkg/gossip"
 	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/machine/internal/keys"
+	"github.com/mustermetal/muster/pkg/machine/internal/peers"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/rpc"
 )
@@ -48,7 +47,8 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close())
 	}
-	seen, err := joinGossip(ctx, c, t.MemberKeys(), secrets, self, server.Settled, log)
+	gossipKeys, joinKeys := keys.ForGossip(t.MemberKeys(), secrets)
+	seen, err := peers.New(ctx, peers.Deps{Cluster: c, Self: self, Keys: gossipKeys, JoinKeys: joinKeys, Members: restoreFiles.Members, Settled: server.Settled, Log: log})
 	if err != nil {
 		return nil, none, errors.Join(err, enrolment.Close(), agents.Close())
 	}
@@ -58,7 +58,7 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	}
 	t.OnChange(func() error {
 		calls.Forget()
-		return seen.group.SetKeys(keys.ForGossip(t.MemberKeys(), secrets))
+		return seen.SetKeys(keys.ForGossip(t.MemberKeys(), secrets))
 	})
 	have.link(calls.Client, func() []agent.Peer {
 		if !t.Enrolled() {
@@ -76,33 +76,17 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 		work.Go(func() error {
 			return rpc.Serve(ctx, agents, refused.List().Track(t.AgentServerConfig()), rpc.WithRestore(have.handler(server, members), members, voter.Answer), log)
 		})
-		work.Go(func() error { return seen.run(ctx) })
+		work.Go(func() error { return seen.Run(ctx) })
 		work.Go(func() error { return refused.Watch(ctx, calls.Forget) })
 		return work.Wait()
 	}
-	return t, bootstrap.Fabric{Gossip: seen, Search: seen.search, Trust: t, Keys: keys.Members{Store: t}, Calls: calls, Restore: voter, Run: run}, nil
+	return t, bootstrap.Fabric{Gossip: seen, Search: seen.Search(), Trust: t, Keys: keys.Members{Store: t}, Calls: calls, Restore: voter, Run: run}, nil
 }
 
 // toAnybody answers on the enrolment port.
 type toAnybody struct{ *bootstrap.Server }
 
 func (s toAnybody) Status(ctx context.Context) member.Status { return s.StatusForAnybody(ctx) }
-
-// joinGossip opens gossip and the search for others.
-func joinGossip(ctx context.Context, c cluster.Cluster, members identity.MemberKeys, secrets []identity.Keys, self bootstrap.Self, settled func() bool, log *slog.Logger) (*gossipPeers, error) {
-	spec, at := c.Spec, self.Node.Private
-	seen := newGossipPeers(self.Inst, at, log)
-	use, knock := keys.ForGossip(members, secrets)
-	var err error
-	seen.group, err = gossip.Join(ctx, gossip.Config{
-		Inst: self.Inst, HW: self.HW, Address: at, Port: spec.Ports.Gossip,
-		Label: spec.ID[:16], Key: use[0], Accept: use[1:], Knock: knock, Member: seen.member, Switch: gossip.SwitchTag(self.Device.Switch),
-		Flags:  gossipFlags(bootstrap.Flags{Eligible: self.Eligible, Joining: spec.Join.CA != ""}),
-		Logger: log, Settled: settled, Conflict: seen.conflict,
-	})
-	seen.search = discovery.New(self.Inst, at, waysOf(c, self, seen, settled), seen, settled, log)
-	return seen, err
-}
 
 // calls picks the port for each call: that of the agents, but for those below.
 type calls struct {

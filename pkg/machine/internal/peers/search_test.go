@@ -1,4 +1,4 @@
-package machine
+package peers
 
 import (
 	"net/netip"
@@ -14,7 +14,7 @@ import (
 
 // Each element of spec.discovery is a way of its own, but all lists are one.
 func TestWays(t *testing.T) {
-	c := cluster.Cluster{Spec: cluster.Spec{ID: trustSpec}}
+	c := cluster.Cluster{Spec: cluster.Spec{ID: id("5")}}
 	at := netip.MustParseAddr
 	c.Spec.Discovery = []cluster.Discovery{
 		{Subnet: "private"}, {Static: []netip.Addr{at("10.0.0.1")}}, {DNS: "k8s.example.net"}, {Multicast: true},

@@ -1,18 +1,22 @@
-package machine
+package peers
 
 import (
 	"log/slog"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/mustermetal/muster/pkg/gossip"
 )
 
+// id is a hex id of 32 digits.
+func id(digit string) string { return strings.Repeat(digit, 32) }
+
 // TestCopyAt: a copy of this server's disk counts until another instance answers at
 // its address, and again when it is back.
 func TestCopyAt(t *testing.T) {
 	here, there := netip.MustParseAddr("10.99.14.9"), netip.MustParseAddr("10.99.14.11")
-	r := newGossipPeers(id("a"), here, slog.New(slog.DiscardHandler))
+	r := newGroup(id("a"), here, slog.New(slog.DiscardHandler))
 	other := func(inst string, at netip.Addr) []gossip.Peer {
 		return []gossip.Peer{{Inst: r.inst, Address: here}, {Inst: inst, Address: at}}
 	}

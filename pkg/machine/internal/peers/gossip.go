@@ -1,4 +1,4 @@
-package machine
+package peers
 
 import (
 	"context"
@@ -10,21 +10,23 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/discovery"
 	"github.com/mustermetal/muster/pkg/gossip"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// gossipPeers is gossip as the flow sees it. An own instance that answers at another
+// Group is gossip as the flow sees it. An own instance that answers at another
 // address too is among the peers, for the fence to judge; gossip itself keeps one
 // address for each.
-type gossipPeers struct {
+type Group struct {
 	inst    string
 	address netip.Addr
 	log     *slog.Logger
 	group   *gossip.Group
 	search  *discovery.Search
 	changes chan struct{}
+	members func() []member.Record
 
 	mu     sync.Mutex
 	twin   netip.Addr
@@ -32,13 +34,43 @@ type gossipPeers struct {
 	read   time.Time // when roster was
 }
 
-func newGossipPeers(inst string, address netip.Addr, log *slog.Logger) *gossipPeers {
-	return &gossipPeers{inst: inst, address: address, log: log, changes: make(chan struct{}, 1)}
+// Deps is what a Group needs.
+type Deps struct {
+	Cluster cluster.Cluster
+	Self    bootstrap.Self
+	// Keys encrypt gossip: the first is used, and all are accepted. JoinKeys only allow a join request.
+	Keys, JoinKeys [][]byte
+	Members        func() []member.Record // as stored on this disk
+	Settled        func() bool            // whether this server can stop searching intensively
+	Log            *slog.Logger
+}
+
+// New opens the gossip port and prepares discovery. Run starts both.
+func New(ctx context.Context, d Deps) (*Group, error) {
+	spec, self, at := d.Cluster.Spec, d.Self, d.Self.Node.Private
+	r := newGroup(self.Inst, at, d.Log)
+	r.members = d.Members
+	var err error
+	r.group, err = gossip.Join(ctx, gossip.Config{
+		Inst: self.Inst, HW: self.HW, Address: at, Port: spec.Ports.Gossip,
+		Label: spec.ID[:16], Key: d.Keys[0], Accept: d.Keys[1:], Knock: d.JoinKeys, Member: r.member, Switch: gossip.SwitchTag(self.Device.Switch),
+		Flags:  gossipFlags(bootstrap.Flags{Eligible: self.Eligible, Joining: spec.Join.CA != ""}),
+		Logger: d.Log, Settled: d.Settled, Conflict: r.conflict,
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.search = discovery.New(self.Inst, at, waysOf(d.Cluster, self, r, d.Settled), r, d.Settled, d.Log)
+	return r, nil
+}
+
+func newGroup(inst string, address netip.Addr, log *slog.Logger) *Group {
+	return &Group{inst: inst, address: address, log: log, changes: make(chan struct{}, 1)}
 }
 
 // conflict hears of every instance that gossip sees at two addresses. Only the
 // two that are meant stop voting: else one copied disk would stop everybody.
-func (r *gossipPeers) conflict(c gossip.Conflict) {
+func (r *Group) conflict(c gossip.Conflict) {
 	r.log.Warn("one instance answers at two addresses: a disk was copied, or a server came back at another address",
 		"inst", c.Inst, "address", c.Addresses[0], "other", c.Addresses[1])
 	if c.Inst != r.inst {
@@ -57,7 +89,7 @@ func (r *gossipPeers) conflict(c gossip.Conflict) {
 // copyAt is where the copy of this server's disk was seen. That it is out of sight
 // says nothing: it may run behind a cut. It is no more when another instance answers
 // at its address, which is what becomes of it when its state was removed.
-func (r *gossipPeers) copyAt(peers []gossip.Peer) netip.Addr {
+func (r *Group) copyAt(peers []gossip.Peer) netip.Addr {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, p := range peers {
@@ -70,11 +102,11 @@ func (r *gossipPeers) copyAt(peers []gossip.Peer) netip.Addr {
 }
 
 // member is an instance as this disk lists it. Any stranger's packet may ask.
-func (r *gossipPeers) member(inst string) (gossip.Peer, bool) {
+func (r *Group) member(inst string) (gossip.Peer, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.read) > 5*time.Second {
-		r.roster, r.read = restoreFiles.Members(), time.Now()
+		r.roster, r.read = r.members(), time.Now()
 	}
 	for _, m := range r.roster {
 		if m.Inst == inst && !m.Removed {
@@ -86,7 +118,7 @@ func (r *gossipPeers) member(inst string) (gossip.Peer, bool) {
 }
 
 // nudge leaves one change to be read.
-func (r *gossipPeers) nudge() {
+func (r *Group) nudge() {
 	select {
 	case r.changes <- struct{}{}:
 	default: // one is there
@@ -94,7 +126,7 @@ func (r *gossipPeers) nudge() {
 }
 
 // forward joins the group's changes with those of conflict.
-func (r *gossipPeers) forward(ctx context.Context) error {
+func (r *Group) forward(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -105,8 +137,8 @@ func (r *gossipPeers) forward(ctx context.Context) error {
 	}
 }
 
-// run looks for peers and tells of changes until ctx ends.
-func (r *gossipPeers) run(ctx context.Context) error {
+// Run looks for peers and tells of changes until ctx ends.
+func (r *Group) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {
 		err := r.group.Run(ctx, r.search.Seeds, r.search.News())
@@ -121,10 +153,10 @@ func (r *gossipPeers) run(ctx context.Context) error {
 }
 
 // Ask and InSight are what discovery needs of gossip.
-func (r *gossipPeers) Ask(at netip.Addr) bool { return r.group.Ask(at) }
+func (r *Group) Ask(at netip.Addr) bool { return r.group.Ask(at) }
 
 // InSight are the servers that gossip sees.
-func (r *gossipPeers) InSight() map[string]netip.Addr {
+func (r *Group) InSight() map[string]netip.Addr {
 	out := map[string]netip.Addr{}
 	for _, p := range r.group.Peers() {
 		out[p.Inst] = p.Address
@@ -132,7 +164,7 @@ func (r *gossipPeers) InSight() map[string]netip.Addr {
 	return out
 }
 
-func (r *gossipPeers) Peers() []bootstrap.Peer {
+func (r *Group) Peers() []bootstrap.Peer {
 	peers := r.group.Peers()
 	var out []bootstrap.Peer
 	if twin := r.copyAt(peers); twin.IsValid() {
@@ -148,9 +180,9 @@ func (r *gossipPeers) Peers() []bootstrap.Peer {
 	return out
 }
 
-func (r *gossipPeers) Changes() <-chan struct{} { return r.changes }
+func (r *Group) Changes() <-chan struct{} { return r.changes }
 
-func (r *gossipPeers) SetFlags(f bootstrap.Flags) { r.group.SetFlags(gossipFlags(f)) }
+func (r *Group) SetFlags(f bootstrap.Flags) { r.group.SetFlags(gossipFlags(f)) }
 
 func gossipFlags(f bootstrap.Flags) gossip.Flags {
 	var out gossip.Flags
@@ -163,3 +195,9 @@ func gossipFlags(f bootstrap.Flags) gossip.Flags {
 	}
 	return out
 }
+
+// SetKeys replaces Deps.Keys and Deps.JoinKeys.
+func (r *Group) SetKeys(keys, joinKeys [][]byte) error { return r.group.SetKeys(keys, joinKeys) }
+
+// Search returns the discovery that finds addresses for gossip.
+func (r *Group) Search() *discovery.Search { return r.search }

@@ -16,6 +16,7 @@ import (
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/teardown"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -299,7 +300,7 @@ func TestBuriedStaysDown(t *testing.T) {
 		*fakeUnit
 		activeUnits
 	}{&fakeUnit{}, nil}}
-	if err := r.clear(t.Context()); err != nil {
+	if err := teardown.ClearDisk(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	if err := clone.start(t); err != nil {

@@ -1,4 +1,4 @@
-package machine
+package teardown
 
 import (
 	"context"
@@ -196,7 +196,7 @@ func (r Remains) Remove(ctx context.Context) error {
 	if err := r.Network.clear(ctx); err != nil {
 		return err
 	}
-	return r.reset.clear(ctx)
+	return ClearDisk(ctx, r.reset)
 }
 
 func (r Reset) stop(ctx context.Context, units []string) error {
@@ -216,8 +216,8 @@ func (r Remains) resetNode(ctx context.Context) error {
 	return (&kubeadm.Kubeadm{Units: r.reset.Units, Write: durable.WriteFile, Root: r.reset.Root}).Reset(ctx)
 }
 
-// clear removes what a former life left on the disk.
-func (r Reset) clear(ctx context.Context) error {
+// ClearDisk removes what a former life left on the disk.
+func ClearDisk(ctx context.Context, r Reset) error {
 	if err := r.stop(ctx, resetLast); err != nil {
 		return err
 	}

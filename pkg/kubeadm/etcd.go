@@ -29,8 +29,8 @@ func (k *Kubeadm) Promoted(ctx context.Context, node string) (bool, error) {
 	return g.HasVoter(ctx, func(m etcd.Member) bool { return m.Name == node })
 }
 
-// memberPatience is for one member to say who the others are.
-const memberPatience = time.Second
+// memberTimeout is for one member to say who the others are.
+const memberTimeout = time.Second
 
 // Votes says whether the etcd of this server, which joined others, votes. Until it does, it
 // is a learner, and etcd takes no second one: no other control plane can join. The others
@@ -56,7 +56,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	defer client.CloseIdleConnections()
 	errs := []error{fmt.Errorf("no other member of etcd answers; the manifest names %s", members)}
 	for _, other := range othersIn(members, at.Addr()) {
-		one, cancel := context.WithTimeout(ctx, memberPatience)
+		one, cancel := context.WithTimeout(ctx, memberTimeout)
 		votes, err := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(other)}).HasVoter(one, func(m etcd.Member) bool { return etcd.PeerAddress(m.PeerURLs) == at.Addr() })
 		cancel()
 		if err == nil {

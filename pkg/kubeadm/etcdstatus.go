@@ -18,18 +18,18 @@ import (
 
 // Ask is what the members at some addresses say of themselves within a second.
 func (e EtcdData) Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus {
-	return e.AskWithin(ctx, memberPatience, at...)
+	return e.AskWithin(ctx, memberTimeout, at...)
 }
 
 // AskWithin is Ask where a slow member must not be taken for a dead one.
-func (e EtcdData) AskWithin(ctx context.Context, patience time.Duration, at ...netip.Addr) []member.EtcdStatus {
+func (e EtcdData) AskWithin(ctx context.Context, timeout time.Duration, at ...netip.Addr) []member.EtcdStatus {
 	all := make([]member.EtcdStatus, len(at))
 	client, err := e.Kubeadm.etcdHTTPClient()
 	if err != nil {
 		return all
 	}
 	defer client.CloseIdleConnections()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var asking sync.WaitGroup
 	for i := range at {

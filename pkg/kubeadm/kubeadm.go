@@ -1,10 +1,12 @@
-// Package kubeadm turns a server into a Kubernetes node with kubeadm: it writes
-// its configurations and certificate authorities, runs it in units of its own,
-// and reads what it left behind, so that a run that was cut off is taken up in
-// the right way.
+// Package kubeadm turns a server into a Kubernetes node and maintains it. It writes the
+// certificate authorities and kubeadm's configuration, runs kubeadm in systemd units, and
+// inspects what kubeadm left on disk, so that an interrupted run resumes safely. It also
+// drains and labels nodes, renews certificates, upgrades Kubernetes, and saves and restores
+// etcd.
 //
-// It never imports Kubernetes: the types it needs of kubeadm.k8s.io/v1beta4 and
-// of the API are its own. Floor 2, for muster's own programs.
+// internal/config generates the configuration files, and internal/etcd is the etcd client.
+// The package imports no Kubernetes modules: it declares the few API types that it needs.
+// It is an adapter for muster's own programs.
 package kubeadm
 
 import (

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	wakeEvery    = 250 * time.Millisecond
-	wakePatience = time.Second
+	wakeEvery   = 250 * time.Millisecond
+	wakeTimeout = time.Second
 )
 
 // takesKubelets is 200 from when an API server serves kubelets. Each goes through all roles
@@ -43,7 +43,7 @@ func (k *Kubeadm) wakeKubelet(ctx context.Context) {
 }
 
 func (k *Kubeadm) servesKubelets(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, wakePatience)
+	ctx, cancel := context.WithTimeout(ctx, wakeTimeout)
 	defer cancel()
 	api, err := k.ownAPI()
 	return err == nil && api.Call(ctx, http.MethodGet, takesKubelets, nil, nil) == nil

@@ -83,7 +83,7 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 		}
 		return nil
 	}
-	return trial{check: check, inconclusive: inconclusive, remote: worker, steady: kubeletSteady, within: kubeletDeadline, patience: u.busyTimeout()}.run(ctx)
+	return trial{check: check, inconclusive: inconclusive, remote: worker, steady: kubeletSteady, within: kubeletDeadline, busyTimeout: u.busyTimeout()}.run(ctx)
 }
 
 // nodeUnread is a request for the node that failed.

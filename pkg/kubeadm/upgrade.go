@@ -273,7 +273,7 @@ func (u *Upgrades) planeStands(ctx context.Context) error {
 		return nil
 	}
 	healthy, members := u.looks()
-	err := trial{check: healthy, inconclusive: busy, within: u.planeTimeout(), patience: u.busyTimeout()}.run(ctx)
+	err := trial{check: healthy, inconclusive: busy, within: u.planeTimeout(), busyTimeout: u.busyTimeout()}.run(ctx)
 	if errors.As(err, new(hindered)) {
 		return err
 	}

@@ -19,14 +19,14 @@ const trialCheckTimeout = 10 * time.Second
 // trial decides whether a component works, by a check every second.
 //
 // An inconclusive check says nothing about the component: it neither restarts steady nor uses
-// up within. When such checks have taken patience, the trial fails, because an API server that
+// up within. When such checks have taken busyTimeout, the trial fails, because an API server that
 // hangs is broken. It is only hindered if the API server was throttling, or is on another server.
 type trial struct {
 	check        func(context.Context) error
 	inconclusive func(error) bool
 	remote       bool
 
-	steady, within, patience time.Duration
+	steady, within, busyTimeout time.Duration
 }
 
 // run returns nil when no check has failed for as long as steady, and otherwise the last failure.
@@ -63,10 +63,10 @@ func (t trial) run(ctx context.Context) error {
 		switch {
 		case spent >= t.within:
 			return fmt.Errorf("%w: not within %s", failure, t.within)
-		case unanswered > t.patience && (throttled || t.remote):
+		case unanswered > t.busyTimeout && (throttled || t.remote):
 			return hindered{fmt.Errorf("the API server is overloaded or unreachable, so the upgrade is waiting: %w", err)}
-		case unanswered > t.patience:
-			return fmt.Errorf("%w: no answer for %s", err, t.patience)
+		case unanswered > t.busyTimeout:
+			return fmt.Errorf("%w: no answer for %s", err, t.busyTimeout)
 		}
 		select {
 		case <-ctx.Done():

@@ -24,8 +24,8 @@ import (
 	"github.com/mustermetal/muster/pkg/rpc"
 )
 
-// artefacts is the cache of this server, and where it gets what it lacks.
-type artefacts struct {
+// artifacts is the cache of this server, and where it gets what it lacks.
+type artifacts struct {
 	*artifact.Store                                      // of Kubernetes, and archives of images
 	agents          *artifact.Store                      // programs of the agent
 	versions        *artifact.Store                      // of Kubernetes, for upgrades
@@ -37,12 +37,12 @@ type artefacts struct {
 	attempts        atomic.Uint32 // at asking them
 }
 
-// mirrorPatience is how long a mirror may take to answer a request, or to let a
+// mirrorTimeout is how long a mirror may take to answer a request, or to let a
 // connection be made.
-const mirrorPatience = 30 * time.Second
+const mirrorTimeout = 30 * time.Second
 
-func newArtefacts(c cluster.Cluster, log *slog.Logger) *artefacts {
-	a := &artefacts{joining: c.Spec.Join.CA != "", linked: make(chan struct{})}
+func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
+	a := &artifacts{joining: c.Spec.Join.CA != "", linked: make(chan struct{})}
 	mirrors := toMirrors()
 	in := func(dir string) *artifact.Store {
 		return &artifact.Store{Dir: dir, Baked: ownPrefix().BakedArtifacts(), Arch: runtime.GOARCH, Peers: a.peers, Free: host.Free, Now: time.Now, Log: log, HTTP: mirrors}
@@ -53,7 +53,7 @@ func newArtefacts(c cluster.Cluster, log *slog.Logger) *artefacts {
 }
 
 // Open opens what is here of any, for another server.
-func (a *artefacts) Open(sum string) (f *os.File, err error) {
+func (a *artifacts) Open(sum string) (f *os.File, err error) {
 	for _, open := range a.sources {
 		if f, err = open(sum); !errors.Is(err, fs.ErrNotExist) {
 			return f, err
@@ -67,9 +67,9 @@ func toMirrors() *http.Client {
 	return &http.Client{Transport: &http.Transport{
 		// The unit's environment is where an operator sets a proxy.
 		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: mirrorPatience}).DialContext,
-		TLSHandshakeTimeout:   mirrorPatience,
-		ResponseHeaderTimeout: mirrorPatience,
+		DialContext:           (&net.Dialer{Timeout: mirrorTimeout}).DialContext,
+		TLSHandshakeTimeout:   mirrorTimeout,
+		ResponseHeaderTimeout: mirrorTimeout,
 		DisableCompression:    true, // a digest is of the file as it lies there
 		MaxIdleConnsPerHost:   2,
 		IdleConnTimeout:       time.Minute,
@@ -77,13 +77,13 @@ func toMirrors() *http.Client {
 }
 
 // link lets other servers be asked, once this one has a certificate of theirs.
-func (a *artefacts) link(call *rpc.Client, known func() []agent.Peer) {
+func (a *artifacts) link(call *rpc.Client, known func() []agent.Peer) {
 	a.call, a.known = call, known
 	close(a.linked)
 }
 
 // handler answers the agents' port.
-func (a *artefacts) handler(server rpc.Serving, who rpc.Identify) http.Handler {
+func (a *artifacts) handler(server rpc.Serving, who rpc.Identify) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/artifacts/", rpc.ArtifactHandler(a.Open, who))
 	mux.Handle("/", rpc.AgentHandler(server, who))
@@ -94,15 +94,15 @@ func (a *artefacts) handler(server rpc.Serving, who rpc.Identify) http.Handler {
 // formed cluster finds it within seconds, or not at all; one that founds has nobody
 // to ask yet.
 const (
-	askedPeers   = 3
-	peerPatience = 20 * time.Second
+	askedPeers  = 3
+	peerTimeout = 20 * time.Second
 )
 
 // peers are the servers of the formed cluster that this one may call.
-func (a *artefacts) peers(ctx context.Context) []artifact.Peer {
+func (a *artifacts) peers(ctx context.Context) []artifact.Peer {
 	found := a.mayAsk()
 	if a.joining && len(found) == 0 {
-		wait, cancel := context.WithTimeout(ctx, peerPatience)
+		wait, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
 		tick := time.NewTicker(200 * time.Millisecond)
 		defer tick.Stop()
@@ -133,7 +133,7 @@ func inTurn(found []agent.Peer, attempt int) []agent.Peer {
 	return slices.Concat(found[first:], found[:first])[:askedPeers]
 }
 
-func (a *artefacts) mayAsk() []agent.Peer {
+func (a *artifacts) mayAsk() []agent.Peer {
 	select {
 	case <-a.linked:
 		return a.known()

@@ -14,12 +14,12 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// TestGivesAgentsToo: another server gets artefacts of Kubernetes and agents by their
+// TestGivesAgentsToo: another server gets artifacts of Kubernetes and agents by their
 // sha256 alone, wherever they lie here.
 func TestGivesAgentsToo(t *testing.T) {
-	a := newArtefacts(cluster.Cluster{}, slog.New(slog.DiscardHandler))
+	a := newArtifacts(cluster.Cluster{}, slog.New(slog.DiscardHandler))
 	if a.agents.Dir == a.Store.Dir {
-		t.Fatalf("agents lie with the artefacts in %s, and would be taken for those", a.agents.Dir)
+		t.Fatalf("agents lie with the artifacts in %s, and would be taken for those", a.agents.Dir)
 	}
 	a.Store.Dir, a.agents.Dir = t.TempDir(), t.TempDir()
 	kubelet, program := strings.Repeat("1a", 32), strings.Repeat("2b", 32)
@@ -41,7 +41,7 @@ func TestGivesAgentsToo(t *testing.T) {
 	}
 }
 
-// Whoever has an artefact is asked in the end, however many servers there are.
+// Whoever has an artifact is asked in the end, however many servers there are.
 func TestAllAreAskedInTurn(t *testing.T) {
 	for servers := range 12 {
 		var found []agent.Peer

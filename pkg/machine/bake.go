@@ -22,7 +22,7 @@ import (
 	"github.com/mustermetal/muster/pkg/upgrade"
 )
 
-// Pinned brings the artefacts of a lock file into an image.
+// Pinned brings the artifacts of a lock file into an image.
 type Pinned struct {
 	Pins  []cluster.Pin
 	Agent string // the binary that is laid in

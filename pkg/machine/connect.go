@@ -23,7 +23,7 @@ import (
 // connect opens what needs to know who this server is: keys, which it keeps in
 // the directory pki, gossip, and both ports.
 // revoked is the file of the instances that it refuses, have what it can give.
-func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artefacts, restores restoreServer, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*keys.Store, bootstrap.Fabric, error) {
+func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *artifacts, restores restoreServer, log *slog.Logger, self bootstrap.Self, server *bootstrap.Server) (*keys.Store, bootstrap.Fabric, error) {
 	var none bootstrap.Fabric
 	spec := c.Spec
 	secrets, err := keys.Derive(c)

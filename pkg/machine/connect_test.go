@@ -36,7 +36,7 @@ func connectAt(t *testing.T, c cluster.Cluster, address, inst string) connected 
 	self := bootstrap.Self{Inst: inst, HW: id("b"), Node: plan.Node{Name: "n", Private: out.at}}
 	ctx, stop := context.WithCancel(context.Background())
 	var err error
-	out.trust, out.fabric, err = connect(ctx, t.TempDir(), out.revoked, c, newArtefacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, quiet.Server(t))
+	out.trust, out.fabric, err = connect(ctx, t.TempDir(), out.revoked, c, newArtifacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, quiet.Server(t))
 	if err != nil {
 		stop()
 		t.Fatal(err)
@@ -55,12 +55,12 @@ func connectAt(t *testing.T, c cluster.Cluster, address, inst string) connected 
 // sees waits until the peers of a server are as wanted.
 func (c connected) sees(t *testing.T, what string, good func([]bootstrap.Peer) bool) {
 	t.Helper()
-	patience := time.NewTimer(20 * time.Second)
-	defer patience.Stop()
+	timeout := time.NewTimer(20 * time.Second)
+	defer timeout.Stop()
 	for !good(c.fabric.Gossip.Peers()) {
 		select {
 		case <-c.fabric.Gossip.Changes():
-		case <-patience.C:
+		case <-timeout.C:
 			t.Fatalf("%s does not see %s, but %+v", c.at, what, c.fabric.Gossip.Peers())
 		}
 	}
@@ -146,7 +146,7 @@ func TestConnectPortTaken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _, err = connect(t.Context(), t.TempDir(), "", c, newArtefacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, nil)
+		_, _, err = connect(t.Context(), t.TempDir(), "", c, newArtifacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, nil)
 		if err == nil || !strings.Contains(err.Error(), "spec.ports."+field+" moves it") {
 			t.Errorf("port of %s taken: %v", field, err)
 		}

@@ -1,6 +1,9 @@
-// Package machine gives the real hands to the flow of pkg/bootstrap, and to the commands
-// what they need of this server: nothing above it opens a socket of the kernel, the D-Bus
-// or a database. It is the programs' own inside.
+// Package machine wires the real adapters into the agent (pkg/bootstrap), and gives the
+// commands access to this server. Packages above it never open a netlink socket, D-Bus or
+// a database. It is meant only for muster's own programs.
+//
+// internal/keys stores the agent's keys, internal/peers finds the other servers, and
+// internal/teardown implements reset.
 package machine
 
 import (
@@ -24,7 +27,7 @@ import (
 	"github.com/mustermetal/muster/pkg/tpm"
 )
 
-// Open opens the hands that need nothing but this machine.
+// Open creates the adapters that depend only on this server.
 func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.Machine, error) {
 	c := revised.now
 	var none bootstrap.Machine
@@ -47,7 +50,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	here.Drive = func(ctx context.Context) error { return readDrive(ctx, units) }
 	k := newKubernetes(c, units, journal)
 	k.Own = revised.own
-	have := newArtefacts(c, log)
+	have := newArtifacts(c, log)
 	host, certificates := newHost(c, units, have.Store, log), newCertificates(units)
 	id := &settler{cluster: c, boot: boot, root: "/", hardware: readHardware, forget: journal.Forget, log: log}
 	saved := newSnapshots(k.Kubeadm, have)
@@ -58,7 +61,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,
 		Notify:       func(text string) { notifyOnce(log, systemd.Status(text)) },
-		Metadata:     platform{cluster: c, file: layout.Device, patience: copyPatience, machine: here, member: func(h device.Hardware) bool { return isMember("/", h) }, log: log},
+		Metadata:     platform{cluster: c, file: layout.Device, timeout: copyTimeout, machine: here, member: func(h device.Hardware) bool { return isMember("/", h) }, log: log},
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Host:         host,

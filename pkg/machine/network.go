@@ -20,15 +20,15 @@ func (kernelNetwork) RPFilterWarning(private netip.Addr) (string, error) {
 }
 
 const (
-	// routesPatience is for a private address that comes a moment late.
-	routesPatience = 10 * time.Second
-	routesRetry    = 500 * time.Millisecond
+	// routesTimeout is for a private address that comes a moment late.
+	routesTimeout = 10 * time.Second
+	routesRetry   = 500 * time.Millisecond
 )
 
 // LayRoutes tries until the routes are there, for 10 s. The Elastic IPs that an agent
 // holds stay: their time is its to judge. state is the file that lists our IPv6 addresses.
 func LayRoutes(ctx context.Context, state string, routes []plan.Route, log *slog.Logger) error {
-	ctx, cancel := context.WithTimeout(ctx, routesPatience)
+	ctx, cancel := context.WithTimeout(ctx, routesTimeout)
 	defer cancel()
 	r := network.New(state, log)
 	tick := time.NewTicker(routesRetry)

@@ -28,9 +28,9 @@ import (
 type platform struct {
 	cluster cluster.Cluster
 	file    string // the copy, layout.Device on a server
-	// patience is how long a server that has a copy waits for the service.
-	patience time.Duration
-	machine  metadata.Machine
+	// timeout is how long a server that has a copy waits for the service.
+	timeout time.Duration
+	machine metadata.Machine
 	// member says that the copy is of this server as a member; nil says that it is none.
 	member func(device.Hardware) bool
 	log    *slog.Logger
@@ -43,9 +43,9 @@ func This() metadata.Machine {
 
 func readHardware() (device.Hardware, error) { return identity.ReadHardware(os.DirFS("/")) }
 
-// copyPatience is short, because a formed node must come back without the
+// copyTimeout is short, because a formed node must come back without the
 // service.
-const copyPatience = 5 * time.Second
+const copyTimeout = 5 * time.Second
 
 // Device asks the service, or takes the copy when there is one and the service
 // gives nothing good in a few seconds.
@@ -69,7 +69,7 @@ func (p platform) Device(ctx context.Context, report func(error)) (device.Device
 		return device.Device{}, err
 	}
 	if old != nil {
-		policy.Deadline = min(policy.Deadline, p.patience)
+		policy.Deadline = min(policy.Deadline, p.timeout)
 	}
 	d, err := metadata.Poll(ctx, reader, policy, func(err error, _ int, _ time.Duration) { report(err) })
 	switch {

@@ -68,7 +68,7 @@ func TestPlatform(t *testing.T) {
 	good := func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(whole) }
 	requireBGP := true
 	var logged bytes.Buffer
-	p := platform{file: filepath.Join(t.TempDir(), "device.json"), patience: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
+	p := platform{file: filepath.Join(t.TempDir(), "device.json"), timeout: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
 	p.cluster.Spec = cluster.Spec{Platform: cluster.PlatformPacket,
 		MetadataSource: cluster.MetadataSource{URL: service.URL, RequireBGP: &requireBGP, Deadline: 30 * time.Second}}
 
@@ -117,7 +117,7 @@ func TestPlatform(t *testing.T) {
 			if err != nil || d.ID != first.ID || len(d.BGPNeighbors) == 0 {
 				t.Errorf("%+v, %v; expected the copy", d, err)
 			}
-			if took := time.Since(began); took > p.patience+5*time.Second {
+			if took := time.Since(began); took > p.timeout+5*time.Second {
 				t.Errorf("a formed node waited %s for metadata", took)
 			}
 		})
@@ -131,7 +131,7 @@ func TestPlatformDamagedCopy(t *testing.T) {
 	whole := document(t)
 	service.give(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(whole) })
 	var logged bytes.Buffer
-	p := platform{file: filepath.Join(t.TempDir(), "device.json"), patience: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
+	p := platform{file: filepath.Join(t.TempDir(), "device.json"), timeout: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
 	p.cluster.Spec = cluster.Spec{Platform: cluster.PlatformPacket, MetadataSource: cluster.MetadataSource{URL: service.URL, Deadline: 20 * time.Second}}
 	if err := os.WriteFile(p.file, []byte("zeros"), 0o600); err != nil {
 		t.Fatal(err)
@@ -161,7 +161,7 @@ func TestPlatformClone(t *testing.T) {
 	service := newMetadataService(t)
 	whole := document(t)
 	service.give(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(whole) })
-	p := platform{file: filepath.Join(t.TempDir(), "device.json"), patience: time.Second, machine: owner(), log: slog.New(slog.DiscardHandler)}
+	p := platform{file: filepath.Join(t.TempDir(), "device.json"), timeout: time.Second, machine: owner(), log: slog.New(slog.DiscardHandler)}
 	p.cluster.Spec = cluster.Spec{Platform: cluster.PlatformPacket, MetadataSource: cluster.MetadataSource{URL: service.URL, Deadline: time.Second}}
 	if _, err := p.Device(t.Context(), func(error) {}); err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestPlatformFullDisk(t *testing.T) {
 	service.give(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(whole) })
 	var logged bytes.Buffer
 	// A name that leaves no room for the one of the temporary file.
-	p := platform{file: filepath.Join(t.TempDir(), strings.Repeat("d", 250)), patience: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
+	p := platform{file: filepath.Join(t.TempDir(), strings.Repeat("d", 250)), timeout: time.Second, machine: owner(), log: slog.New(slog.NewTextHandler(&logged, nil))}
 	p.cluster.Spec = cluster.Spec{Platform: cluster.PlatformPacket, MetadataSource: cluster.MetadataSource{URL: service.URL, Deadline: 20 * time.Second}}
 	d, err := p.Device(t.Context(), func(error) {})
 	if err == nil || !strings.Contains(err.Error(), "write "+p.file) {
@@ -275,7 +275,7 @@ func TestMemberStays(t *testing.T) {
 		if err := errors.Join(os.WriteFile(file, []byte(releasedCopy), 0o600), os.WriteFile(filepath.Join(root, layout.Journal), []byte(tt.journal), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		p := platform{file: file, patience: time.Second, machine: machineOf(tt.mac), log: slog.New(slog.DiscardHandler),
+		p := platform{file: file, timeout: time.Second, machine: machineOf(tt.mac), log: slog.New(slog.DiscardHandler),
 			member: func(h device.Hardware) bool { return isMember(root, h) }}
 		p.cluster.Spec.Platform = cluster.PlatformOpenStack
 		for boot := range 3 {

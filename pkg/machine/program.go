@@ -33,7 +33,7 @@ type program struct {
 	own func() (string, error)
 }
 
-func newProgram(c cluster.Cluster, have *artefacts, units *systemd.Manager) program {
+func newProgram(c cluster.Cluster, have *artifacts, units *systemd.Manager) program {
 	return program{
 		source: func() cluster.AgentSource { return c.Spec.Agent }, store: have.agents, units: units,
 		// The file may be another one by now; this is the one that runs.

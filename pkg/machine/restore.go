@@ -119,7 +119,7 @@ func (s restoreServer) InSight() (all []agent.Peer) {
 }
 
 func (s restoreServer) Look(ctx context.Context) restore.View {
-	const patience = 3 * time.Second
+	const timeout = 3 * time.Second
 	journal := s.k.Journal
 	state, _ := restoreFiles.State() // the voter has just read it
 	v := restore.View{Node: s.k.Joined() || s.k.Initialised(), Snapshots: s.snapshots.List(), Restoring: state.Life.Inst == s.self.Inst && !journal.Done(bootstrap.StepLifeDone(state.Life))}
@@ -129,7 +129,7 @@ func (s restoreServer) Look(ctx context.Context) restore.View {
 	for _, p := range v.Planes {
 		at = append(at, p.Address)
 	}
-	etcd, inSight := s.AskWithin(ctx, patience, at...), s.InSight()
+	etcd, inSight := s.AskWithin(ctx, timeout, at...), s.InSight()
 	for i, p := range v.Planes {
 		if etcd[i+1].Cluster != "" && p.Address != at[0] || slices.Contains(inSight, agent.Peer{Inst: p.Inst, Address: p.Address}) {
 			v.Seen = append(v.Seen, p.Inst)
@@ -142,7 +142,7 @@ func (s restoreServer) Look(ctx context.Context) restore.View {
 	case journal.Done(bootstrap.StepControlPlane):
 		v.Role = member.ControlPlane
 	case journal.Done(bootstrap.StepWorker): // it may not ask etcd, but a read of its node needs a leader
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		v.Role = member.Worker
 		if _, err := s.k.NodeState(ctx, s.self.Node.Name); err == nil {

@@ -22,8 +22,8 @@ import (
 // ShakeHands asks a server's enrolment port with a certificate by the first of the
 // secrets, and takes one by any of them for an answer.
 func ShakeHands(ctx context.Context, spec cluster.Spec, secrets []cluster.Secret, self identity.Subject, other member.Member) error {
-	const patience = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ring, err := EnrolmentRing(spec.ID, secrets, self)
 	if err != nil {

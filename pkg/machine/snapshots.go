@@ -21,11 +21,11 @@ import (
 type snapshots struct {
 	snapshot.Saver
 	snapshot.Bucket
-	peers *artefacts
+	peers *artifacts
 	etcd  kubeadm.EtcdData
 }
 
-func newSnapshots(k *kubeadm.Kubeadm, have *artefacts) snapshots {
+func newSnapshots(k *kubeadm.Kubeadm, have *artifacts) snapshots {
 	spec := k.Cluster.Spec.Upkeep.Snapshots.WithDefaults()
 	store := &snapshot.Store{Dir: layout.Snapshots, Cluster: k.NodeCA, Keep: spec.Keep, Write: durable.WriteFile}
 	have.sources = append(have.sources, store.Open)

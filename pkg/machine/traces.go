@@ -138,8 +138,8 @@ func otherCA(ctx context.Context, endpoint string, ca []byte) bool {
 	if err != nil || onLo(host) {
 		return false
 	}
-	const patience = 2 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(ca)

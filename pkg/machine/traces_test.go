@@ -304,9 +304,9 @@ func TestConfirms(t *testing.T) {
 	}
 }
 
-// TestProbePatience: an endpoint that takes the connection and says nothing
+// TestProbeTimeout: an endpoint that takes the connection and says nothing
 // holds kubeadm-init up for seconds, not for ever.
-func TestProbePatience(t *testing.T) {
+func TestProbeTimeout(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artefacts, saved snapshots, boot string) bootstrap.Upkeep {
+func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artifacts, saved snapshots, boot string) bootstrap.Upkeep {
 	return bootstrap.Upkeep{
 		Turns:     turnFile(layout.Turn),
 		Programs:  host.Versions{Host: h, Files: have.versions},

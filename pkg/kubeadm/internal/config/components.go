@@ -13,20 +13,20 @@ type apiServer struct {
 	Component `yaml:",inline"`
 }
 
-// shutdownDelay is how long an API server that is told to end says that it is not
-// ready, and still answers: the speaker withdraws the Elastic IP meanwhile, which takes
-// it two probes, 1.2 s, and the router some milliseconds more.
+// shutdownDelay is how long a terminating API server keeps serving while it reports not ready.
+// Meanwhile the speaker withdraws the Elastic IP, which takes two probes (1.2 s) plus a few
+// milliseconds at the router.
 const shutdownDelay = "3s"
 
+// Component holds the extra flags and volumes of a control plane component.
 type Component struct {
 	ExtraArgs    []Arg    `yaml:"extraArgs,omitempty"`
 	ExtraVolumes []Volume `yaml:"extraVolumes,omitempty"`
 }
 
-// controllerManagerArgs are the same on every control plane. kubeadm before 1.36 has the
-// directory of FlexVolumes made, which is below /usr unless it is told otherwise; on a
-// server that cannot write there the controller-manager would not start
-// (kubernetes/kubernetes#136423).
+// controllerManagerArgs are the same on every control plane. kubeadm before 1.36 creates the
+// FlexVolume directory under /usr by default, so the controller manager would not start on a
+// server where /usr is read-only (kubernetes/kubernetes#136423).
 func controllerManagerArgs(k cluster.Kubernetes) []Arg {
 	args := nodeMasks(k)
 	var minor int
@@ -40,7 +40,7 @@ func kubelet(k cluster.Kubernetes) map[string]any {
 	c := map[string]any{
 		"apiVersion": "kubelet.config.k8s.io/v1beta1",
 		"kind":       "KubeletConfiguration",
-		// containerd is told the same; two drivers make static pods restart.
+		// containerd uses the same driver; a mismatch makes static pods restart.
 		"cgroupDriver": "systemd",
 	}
 	if gates := componentGates(k.FeatureGates); len(gates) > 0 {
@@ -54,8 +54,7 @@ func kubeProxy(k cluster.Kubernetes) map[string]any {
 		"apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
 		"kind":       "KubeProxyConfiguration",
 		"mode":       "nftables",
-		// By default the health check listens on every address, the public one
-		// among them.
+		// By default the health check listens on all addresses, including the public one.
 		"metricsBindAddress": "127.0.0.1:10249",
 		"healthzBindAddress": "127.0.0.1:10256",
 	}
@@ -68,8 +67,8 @@ func kubeProxy(k cluster.Kubernetes) map[string]any {
 	return merge(c, k.KubeProxy)
 }
 
-// merge lays over on base, map by map; lists and scalars of over win. Neither is
-// changed.
+// merge recursively overlays over on base. Lists and scalars in over win. It modifies neither
+// argument.
 func merge(base, over map[string]any) map[string]any {
 	out := maps.Clone(base)
 	for key, v := range over {

@@ -16,9 +16,8 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// The types below are the part of kubeadm.k8s.io/v1beta4 that muster writes. The
-// fields and their meaning: Kubernetes, cmd/kubeadm/app/apis/kubeadm/v1beta4.
-// v1beta4 is what kubeadm 1.31 to 1.37 read.
+// The types below are the subset of kubeadm.k8s.io/v1beta4 that muster writes. kubeadm 1.31 to
+// 1.37 read this version. Source: Kubernetes, cmd/kubeadm/app/apis/kubeadm/v1beta4.
 const apiVersion = "kubeadm.k8s.io/v1beta4"
 
 type initConfiguration struct {
@@ -83,10 +82,11 @@ type nodeRegistration struct {
 	ImagePullSerial       bool     `yaml:"imagePullSerial"`
 	IgnorePreflightErrors []string `yaml:"ignorePreflightErrors,omitempty"`
 	KubeletExtraArgs      []Arg    `yaml:"kubeletExtraArgs"`
-	// Taints is nil for those that kubeadm gives by itself. An empty list is none.
+	// Taints is nil for kubeadm's default taints. An empty list means no taints.
 	Taints *[]plan.Taint `yaml:"taints,omitempty"`
 }
 
+// Arg is a command-line flag, without its leading dashes.
 type Arg struct {
 	Name  string `yaml:"name"`
 	Value string `yaml:"value"`
@@ -130,11 +130,11 @@ type timeouts struct {
 	UpgradeManifests                 string `yaml:"upgradeManifests,omitempty"`
 }
 
-// generous holds for init and join. kubernetesAPICall must be long because it,
-// and not controlPlaneComponentHealthCheck, bounds the first start of the API
-// server in kubeadm 1.34.10, 1.35.8, 1.36.1 and later (kubeadm#3320); etcdAPICall
-// because a control plane that joins waits there for the only learner's place.
-var generous = timeouts{
+// longTimeouts apply to init and join. kubernetesAPICall must be long because it, and not
+// controlPlaneComponentHealthCheck, bounds the API server's first start in kubeadm 1.34.10,
+// 1.35.8, 1.36.1 and later (kubeadm#3320). etcdAPICall must be long because etcd allows only one
+// learner, so a joining control plane may have to wait for another.
+var longTimeouts = timeouts{
 	ControlPlaneComponentHealthCheck: "10m0s",
 	KubeletHealthCheck:               "5m0s",
 	KubernetesAPICall:                "5m0s",
@@ -143,41 +143,40 @@ var generous = timeouts{
 	Discovery:                        "10m0s",
 }
 
-// InitTokenTTL is how long the bootstrap token lives that kubeadm init makes. It
-// is never used, since joiners get one of their own when it is their turn, but
-// without one in the configuration kubeadm makes one that lives for a day.
+// InitTokenTTL is the lifetime of the bootstrap token that kubeadm init creates. The token is
+// never used, because each joining server gets its own, but by default kubeadm would create one
+// that is valid for a day.
 const InitTokenTTL = 15 * time.Minute
 
-// tokenGroup lets the holder of a bootstrap token ask for a kubelet's certificate.
+// tokenGroup allows the holder of a bootstrap token to request a kubelet certificate.
 const tokenGroup = "system:bootstrappers:kubeadm:default-node-token"
 
-// InitInput is what an InitConfiguration is made of.
+// InitInput is the input of Init.
 type InitInput struct {
 	Cluster cluster.Cluster
 	Node    plan.Node
 	Token   cluster.Secret // bootstrap token, see NewToken
-	// Finish lays the run over what an earlier one left: its files and open ports
-	// are no reason to stop. kubeadm keeps certificates and configurations that
-	// are there and repeats the rest.
+	// Finish resumes an interrupted run, and ignores the files and open ports that it left.
+	// kubeadm keeps existing certificates and kubeconfigs, and repeats the rest.
 	Finish bool
 }
 
-// JoinInput is what a JoinConfiguration is made of.
+// JoinInput is the input of Join.
 type JoinInput struct {
 	Cluster cluster.Cluster
 	Node    plan.Node
 	Join    plan.Join
-	// DiscoveryFile is where the discovery kubeconfig lies.
+	// DiscoveryFile is the path of the discovery kubeconfig.
 	DiscoveryFile string
 	Finish        bool // as in InitInput
-	// Bootstrapped says that the kubelet has its certificate: it is not
-	// bootstrapped again.
+	// Bootstrapped is true if the kubelet already has its certificate, so TLS bootstrap is
+	// skipped.
 	Bootstrapped bool
 }
 
-// leftovers are the preflight checks that an unfinished run of kubeadm fails by
-// its own files and processes.
-var leftovers = []string{
+// resumeIgnoredChecks are the preflight checks that fail because of the files and processes of an
+// interrupted kubeadm run.
+var resumeIgnoredChecks = []string{
 	"DirAvailable--etc-kubernetes-manifests",
 	"DirAvailable--var-lib-etcd",
 	"FileAvailable--etc-kubernetes-bootstrap-kubelet.conf",
@@ -195,16 +194,15 @@ var leftovers = []string{
 	"Port-6443",
 }
 
-// Init is the file for kubeadm init: InitConfiguration,
-// ClusterConfiguration, KubeletConfiguration and KubeProxyConfiguration. What
-// belongs to this node stands in the first alone: kubeadm copies the others to
-// every later control plane.
+// Init returns the file for kubeadm init: InitConfiguration, ClusterConfiguration,
+// KubeletConfiguration and KubeProxyConfiguration. Node-specific settings go only in the first,
+// because kubeadm copies the others to every later control plane.
 func Init(in InitInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
 		return nil, fmt.Errorf("making kubeadm's init configuration: %w", err)
 	}
 	k := in.Cluster.Spec.Kubernetes
-	return documents(
+	return marshalDocuments(
 		initConfiguration{
 			APIVersion: apiVersion, Kind: "InitConfiguration",
 			BootstrapTokens: []bootstrapToken{{
@@ -215,22 +213,22 @@ func Init(in InitInput) ([]byte, error) {
 			LocalAPIEndpoint: apiEndpoint{AdvertiseAddress: in.Node.Private, BindPort: plan.APIServerPort},
 			SkipPhases:       k.SkipPhases,
 			Patches:          patches{Directory: layout.KubeadmPatches},
-			Timeouts:         generous,
+			Timeouts:         longTimeouts,
 		},
 		clusterConfiguration{
 			APIVersion: apiVersion, Kind: "ClusterConfiguration",
 			ClusterName: in.Cluster.Metadata.Name, KubernetesVersion: k.Version,
 			ControlPlaneEndpoint: in.Node.Endpoint,
-			// P-256 keys are an eighth of RSA's size and quicker to make.
+			// P-256 keys are an eighth of the size of RSA keys, and faster to generate.
 			EncryptionAlgorithm: "ECDSA-P256",
 			Networking: networking{
 				PodSubnet: joinPrefixes(k.PodSubnets), ServiceSubnet: joinPrefixes(k.ServiceSubnets), DNSDomain: k.DNSDomain,
 			},
 			ImageRepository:   k.ImageRepository,
-			FeatureGates:      ownGates(k.FeatureGates),
-			APIServer:         apiServer{CertSANs(in), apiServerOptions(k).in(k, k.APIServer)},
-			ControllerManager: Component{ExtraArgs: controllerManagerArgs(k)}.in(k, k.ControllerManager),
-			Scheduler:         Component{}.in(k, k.Scheduler),
+			FeatureGates:      kubeadmOnlyGates(k.FeatureGates),
+			APIServer:         apiServer{CertSANs(in), apiServerOptions(k).with(k, k.APIServer)},
+			ControllerManager: Component{ExtraArgs: controllerManagerArgs(k)}.with(k, k.ControllerManager),
+			Scheduler:         Component{}.with(k, k.Scheduler),
 			Etcd:              etcdOptions(k.Etcd),
 		},
 		kubelet(k),
@@ -238,8 +236,8 @@ func Init(in InitInput) ([]byte, error) {
 	)
 }
 
-// Join is the file for kubeadm join. Discovery is by file: no anonymous
-// reading of cluster-info is needed, and the CA is pinned by being in the file.
+// Join returns the file for kubeadm join. File-based discovery pins the CA, and needs no anonymous
+// access to cluster-info.
 func Join(in JoinInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
 		return nil, fmt.Errorf("making kubeadm's join configuration: %w", err)
@@ -252,7 +250,7 @@ func Join(in JoinInput) ([]byte, error) {
 		},
 		NodeRegistration: registration(in.Node, in.Cluster.Spec, in.Join.ControlPlane, in.Finish),
 		Patches:          patches{Directory: layout.KubeadmPatches},
-		Timeouts:         generous,
+		Timeouts:         longTimeouts,
 	}
 	if in.Join.ControlPlane {
 		c.ControlPlane = &joinControlPlane{LocalAPIEndpoint: apiEndpoint{AdvertiseAddress: in.Node.Private, BindPort: plan.APIServerPort}}
@@ -262,27 +260,28 @@ func Join(in JoinInput) ([]byte, error) {
 		// kubelet-start refuses to join a name whose node is Ready.
 		c.SkipPhases = []string{"kubelet-start"}
 	case in.Join.ControlPlane && !in.Finish:
-		// check-etcd waits for every member to answer, for the one that joined last 7 s (see
-		// Votes), and then asks for a majority. That has just stored this join's token, and
-		// etcd takes no member unless a majority (3.6: every voter) has been connected for 5 s.
+		// check-etcd waits for every member to respond, which takes 7 s for the most recently
+		// joined one (see Kubeadm.Votes), and then checks the quorum. That is redundant: a quorum
+		// has just stored this join's token, and etcd adds no member unless a majority (3.6: every
+		// voter) has been connected for 5 s.
 		c.SkipPhases = []string{"check-etcd"}
 	}
-	return documents(c)
+	return marshalDocuments(c)
 }
 
-// Reset is the file for kubeadm reset. The API is asked only briefly: an
-// unfinished node may well have none.
+// Reset returns the file for kubeadm reset. The API timeout is short, because a node that has not
+// finished joining may have no API server.
 func Reset() ([]byte, error) {
-	return documents(resetConfiguration{
+	return marshalDocuments(resetConfiguration{
 		APIVersion: apiVersion, Kind: "ResetConfiguration",
 		CRISocket: CRISocket, Force: true, CleanupTmpDir: true,
 		Timeouts: timeouts{KubernetesAPICall: "20s", EtcdAPICall: "1m0s"},
 	})
 }
 
-// Patches are the files of kubeadm's patches directory, by name: what is set for
-// this node alone. The kubelet listens on the private address only; resolver is the
-// resolv.conf of its pods, "" for that of the cluster.
+// Patches returns the files of kubeadm's patches directory, by name. They hold node-specific
+// settings: the kubelet listens only on the private address, and resolver is the resolv.conf for
+// its pods, or "" for the cluster-wide setting.
 func Patches(n plan.Node, resolver string) map[string][]byte {
 	kubelet := fmt.Appendf(nil, "address: %q\n", n.Private)
 	if resolver != "" {
@@ -291,24 +290,25 @@ func Patches(n plan.Node, resolver string) map[string][]byte {
 	return map[string][]byte{"kubeletconfiguration+merge.yaml": kubelet}
 }
 
+// CRISocket is containerd's CRI endpoint.
 const CRISocket = "unix://" + layout.Containerd
 
 func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRegistration {
 	k := s.Kubernetes
 	ignore := slices.Clone(k.IgnorePreflightErrors)
 	if finish {
-		ignore = append(ignore, leftovers...)
+		ignore = append(ignore, resumeIgnoredChecks...)
 	}
 	slices.Sort(ignore)
 	if slices.ContainsFunc(ignore, func(s string) bool { return strings.EqualFold(s, "all") }) {
-		ignore = []string{"all"} // kubeadm takes it alone only
+		ignore = []string{"all"} // kubeadm rejects "all" combined with other values
 	}
-	// Without node-ip the kubelet takes the address of the default route, which is
-	// the public one, and with an external cloud provider none at all.
+	// Without node-ip the kubelet uses the address of the default route, which is the public one,
+	// or no address at all with an external cloud provider.
 	args := []Arg{{Name: "node-ip", Value: nodeIPs(n)}}
 	if k.CloudProvider != "" {
-		// For the kubelet alone: kube-controller-manager reads the flag only to refuse
-		// what is not external, and the API server has none.
+		// Only the kubelet needs this flag: kube-controller-manager only checks that it is
+		// "external", and the API server does not have it.
 		args = append(args, Arg{Name: "cloud-provider", Value: k.CloudProvider})
 	}
 	var taints *[]plan.Taint
@@ -321,7 +321,7 @@ func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRe
 	}
 	return nodeRegistration{
 		Name: n.Name, CRISocket: CRISocket,
-		// Images that were baked or fetched beforehand are not asked for again.
+		// Do not pull images that are baked in or were pre-pulled.
 		ImagePullPolicy: "IfNotPresent", ImagePullSerial: false,
 		IgnorePreflightErrors: slices.Compact(ignore),
 		KubeletExtraArgs:      args,
@@ -329,8 +329,8 @@ func registration(n plan.Node, s cluster.Spec, controlPlane, finish bool) nodeRe
 	}
 }
 
-// CertSANs are the extra names of the API server's certificate, the same on every
-// control plane; kubeadm adds the node's own and the endpoint.
+// CertSANs returns the extra SANs of the API server certificate, which are the same on every
+// control plane. kubeadm adds the node's own names and the endpoint.
 func CertSANs(in InitInput) []string {
 	sans := append([]string{"127.0.0.1"}, in.Cluster.Spec.Kubernetes.CertSANs...)
 	for _, e := range in.Cluster.Spec.Network.ElasticIPs {
@@ -351,7 +351,7 @@ func joinPrefixes(ps []netip.Prefix) string {
 	return strings.Join(s, ",")
 }
 
-func documents(docs ...any) ([]byte, error) {
+func marshalDocuments(docs ...any) ([]byte, error) {
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
@@ -366,7 +366,7 @@ func documents(docs ...any) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// checkNode refuses what kubeadm would take and get wrong.
+// checkNode rejects values that kubeadm would accept, but that produce a broken node.
 func checkNode(n plan.Node) error {
 	switch {
 	case n.Name == "":

@@ -13,16 +13,16 @@ import (
 // ClusterKind is the kind of a ClusterConfiguration, and its key in the kubeadm-config ConfigMap.
 const ClusterKind = "ClusterConfiguration"
 
-// Edit changes a ClusterConfiguration, and says whether it did.
+// Edit modifies a ClusterConfiguration, and reports whether anything changed.
 type Edit func(configuration *yaml.Node) (changed bool, err error)
 
-// Apply is the text of a changed ClusterConfiguration, nil when nothing was to be changed.
+// Apply returns the edited ClusterConfiguration, or nil if nothing changed.
 func Apply(configuration []byte, change Edit) ([]byte, error) {
 	document := &yaml.Node{}
 	if err := yaml.Unmarshal(configuration, document); err != nil {
 		return nil, fmt.Errorf("reading kubeadm's %s: %w", ClusterKind, err)
 	}
-	root := below(document)
+	root := lookup(document)
 	if root.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("it has no %s of kubeadm", ClusterKind)
 	}
@@ -30,20 +30,20 @@ func Apply(configuration []byte, change Edit) ([]byte, error) {
 	if err != nil || !changed {
 		return nil, err
 	}
-	return documents(document)
+	return marshalDocuments(document)
 }
 
-// ApplyToInit changes the ClusterConfiguration among the documents of a file for kubeadm init.
+// ApplyToInit edits the ClusterConfiguration document in a file for kubeadm init.
 func ApplyToInit(config []byte, change Edit) ([]byte, error) {
 	var all []any
 	for decoder := yaml.NewDecoder(bytes.NewReader(config)); ; {
 		document := &yaml.Node{}
 		err := decoder.Decode(document)
 		if errors.Is(err, io.EOF) {
-			return documents(all...)
+			return marshalDocuments(all...)
 		}
-		if kind := below(document, "kind"); err == nil && kind != nil && kind.Value == ClusterKind {
-			_, err = change(below(document))
+		if kind := lookup(document, "kind"); err == nil && kind != nil && kind.Value == ClusterKind {
+			_, err = change(lookup(document))
 		}
 		if err != nil {
 			return nil, err
@@ -52,6 +52,7 @@ func ApplyToInit(config []byte, change Edit) ([]byte, error) {
 	}
 }
 
+// Chain applies edits in order.
 func Chain(edits ...Edit) Edit {
 	return func(configuration *yaml.Node) (changed bool, err error) {
 		for _, e := range edits {
@@ -65,6 +66,7 @@ func Chain(edits ...Edit) Edit {
 	}
 }
 
+// SetVersion sets kubernetesVersion, unless version is empty.
 func SetVersion(version string) Edit {
 	return func(configuration *yaml.Node) (bool, error) {
 		if version == "" {
@@ -80,11 +82,12 @@ func SetVersion(version string) Edit {
 	}
 }
 
+// MergeSettings returns StaticPod.Merge as an Edit.
 func MergeSettings(p StaticPod, was, is Settings) Edit {
 	return func(configuration *yaml.Node) (bool, error) { return p.Merge(configuration, was, is) }
 }
 
-// AddAPIServerFlags adds arguments of the API server to a ClusterConfiguration that lacks them.
+// AddAPIServerFlags adds the API server flags that a ClusterConfiguration does not have yet.
 func AddAPIServerFlags(configuration *yaml.Node, args []Arg) (changed bool, err error) {
 	list := child(child(configuration, "apiServer", yaml.MappingNode), "extraArgs", yaml.SequenceNode)
 	if list == nil {
@@ -107,7 +110,7 @@ func AddAPIServerFlags(configuration *yaml.Node, args []Arg) (changed bool, err 
 	return true, list.Encode(have)
 }
 
-// AddCertSANs adds names to a ClusterConfiguration that lacks them.
+// AddCertSANs adds the SANs that a ClusterConfiguration does not have yet.
 func AddCertSANs(configuration *yaml.Node, names []string) (changed bool, err error) {
 	list := child(child(configuration, "apiServer", yaml.MappingNode), "certSANs", yaml.SequenceNode)
 	if list == nil {
@@ -128,13 +131,13 @@ func AddCertSANs(configuration *yaml.Node, names []string) (changed bool, err er
 	return true, list.Encode(have)
 }
 
-// child is the node of a key, which is made where it is missing; nil when it is of another
-// kind.
+// child returns the node for a key, and creates it if it is missing. It returns nil if the node
+// has a different kind.
 func child(n *yaml.Node, key string, kind yaml.Kind) *yaml.Node {
 	if n == nil {
 		return nil
 	}
-	found := below(n, key)
+	found := lookup(n, key)
 	if found == nil {
 		found = &yaml.Node{Kind: kind}
 		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, found)

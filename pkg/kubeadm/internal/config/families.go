@@ -7,7 +7,7 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// nodeIPs are the kubelet's --node-ip: one address of each family.
+// nodeIPs returns the kubelet's --node-ip: one address per IP family.
 func nodeIPs(n plan.Node) string {
 	if n.Second.IsValid() {
 		return n.Private.String() + "," + n.Second.String()
@@ -15,9 +15,9 @@ func nodeIPs(n plan.Node) string {
 	return n.Private.String()
 }
 
-// nodeMasks tell the controller-manager the nodes' share of an IPv6 range, and
-// kubeadm, which checks that the range is wide enough. They are of the cluster, so
-// they may stand in its configuration.
+// nodeMasks sets the size of each node's IPv6 pod range for the controller manager, and for
+// kubeadm, which checks that the cluster range is large enough. The value is cluster-wide, so it
+// belongs in the ClusterConfiguration.
 func nodeMasks(k cluster.Kubernetes) []Arg {
 	for _, p := range k.PodSubnets {
 		if p.Addr().Is6() {

@@ -8,14 +8,14 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// KubeletMaySet says whether a kubelet starts with a label: with none of Kubernetes' own
-// domains, but for a few.
+// KubeletMaySet reports whether a label is safe in --node-labels. The kubelet refuses to start
+// with most labels in the kubernetes.io and k8s.io domains.
 func KubeletMaySet(label string) bool {
 	domain, _, _ := strings.Cut(label, "/")
 	return !strings.HasSuffix(domain, "kubernetes.io") && !strings.HasSuffix(domain, "k8s.io")
 }
 
-// kubeletLabels are those that a kubelet gives its node as it registers.
+// kubeletLabels returns the value of the kubelet's --node-labels.
 func kubeletLabels(m plan.Marks) string {
 	var words []string
 	for _, key := range slices.Sorted(maps.Keys(m.Labels)) {

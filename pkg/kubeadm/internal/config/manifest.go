@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// FlagValue is the value of an argument in the manifest of a static pod, "" without one.
+// FlagValue returns the value of a flag in a static pod manifest, or "" if it is not set.
 func FlagValue(manifest []byte, name string) (string, error) {
 	_, command, err := commandOf(manifest)
 	if err != nil {
@@ -23,7 +23,7 @@ func FlagValue(manifest []byte, name string) (string, error) {
 	return "", nil
 }
 
-// SetFlags sets arguments in the manifest of a static pod.
+// SetFlags sets flags in a static pod manifest.
 func SetFlags(manifest []byte, args []Arg) ([]byte, error) {
 	document, command, err := commandOf(manifest)
 	if err != nil {
@@ -33,7 +33,7 @@ func SetFlags(manifest []byte, args []Arg) ([]byte, error) {
 		command.Content = slices.DeleteFunc(command.Content, func(word *yaml.Node) bool { return strings.HasPrefix(word.Value, "--"+a.Name+"=") })
 		command.Content = append(command.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: "--" + a.Name + "=" + a.Value})
 	}
-	return documents(document)
+	return marshalDocuments(document)
 }
 
 // commandOf finds the command of the first container.
@@ -42,16 +42,16 @@ func commandOf(manifest []byte) (document, command *yaml.Node, err error) {
 	if err := yaml.Unmarshal(manifest, document); err != nil {
 		return nil, nil, fmt.Errorf("reading the manifest of a static pod: %w", err)
 	}
-	command = below(document, "spec", "containers", "", "command")
+	command = lookup(document, "spec", "containers", "", "command")
 	if command == nil || command.Kind != yaml.SequenceNode {
 		return nil, nil, errors.New("the manifest of a static pod has no command")
 	}
 	return document, command, nil
 }
 
-// below finds a node by its keys, "" for the first element of a list; nil when it is not
-// there.
-func below(n *yaml.Node, keys ...string) *yaml.Node {
+// lookup returns the node at a path of keys, or nil if there is none. The key "" selects the first
+// element of a list.
+func lookup(n *yaml.Node, keys ...string) *yaml.Node {
 	if n.Kind == yaml.DocumentNode && len(n.Content) == 1 {
 		n = n.Content[0]
 	}
@@ -81,7 +81,7 @@ func Image(path string, manifest []byte) (string, error) {
 	if err := yaml.Unmarshal(manifest, &document); err != nil {
 		return "", fmt.Errorf("reading %s: %w", path, err)
 	}
-	image := below(&document, "spec", "containers", "", "image")
+	image := lookup(&document, "spec", "containers", "", "image")
 	if image == nil {
 		return "", fmt.Errorf("%s names no image", path)
 	}

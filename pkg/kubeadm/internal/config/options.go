@@ -41,8 +41,8 @@ func args(extra []cluster.ExtraArg) []Arg {
 	return out
 }
 
-// in adds what the cluster file says of a component.
-func (c Component) in(k cluster.Kubernetes, o cluster.Component) Component {
+// with adds the cluster file's settings for a component.
+func (c Component) with(k cluster.Kubernetes, o cluster.Component) Component {
 	if gates := componentGates(k.FeatureGates); len(gates) > 0 {
 		var words []string
 		for _, name := range slices.Sorted(maps.Keys(gates)) {
@@ -57,17 +57,17 @@ func (c Component) in(k cluster.Kubernetes, o cluster.Component) Component {
 	return c
 }
 
-// kubeadmGates are the feature gates of kubeadm itself, which no component knows.
-// Source: kubeadm 1.34 to 1.37, cmd/kubeadm/app/features.
+// kubeadmGates are kubeadm's own feature gates, which the components reject. Source: kubeadm 1.34
+// to 1.37, cmd/kubeadm/app/features.
 var kubeadmGates = []string{"ControlPlaneKubeletLocalMode", "NodeLocalCRISocket", "PublicKeysECDSA", "RootlessControlPlane", "WaitForAllControlPlaneComponents"}
 
-func ownGates(all map[string]bool) map[string]bool {
+func kubeadmOnlyGates(all map[string]bool) map[string]bool {
 	gates := maps.Clone(all)
 	maps.DeleteFunc(gates, func(name string, _ bool) bool { return !slices.Contains(kubeadmGates, name) })
 	return gates
 }
 
-// componentGates are a mapping as in a file, which merge lays others over.
+// componentGates returns the other feature gates, as a generic map so that merge can overlay them.
 func componentGates(all map[string]bool) map[string]any {
 	gates := map[string]any{}
 	for name, on := range all {
@@ -78,19 +78,19 @@ func componentGates(all map[string]bool) map[string]any {
 	return gates
 }
 
-// The API server sees these files without a volume of their own: kubeadm gives it the
-// directory of its certificates.
+// These files need no volume, because kubeadm mounts the PKI directory into the API server.
 const (
 	auditPolicyFile    = "audit-policy.yaml"
 	AuthenticationFile = "authentication.yaml"
 )
 
+// APIServerFileNames lists the files that APIServerFiles can return.
 var APIServerFileNames = []string{auditPolicyFile, AuthenticationFile}
 
+// APIServerFilePath returns where the API server reads one of those files.
 func APIServerFilePath(name string) string { return layout.KubernetesPKI + "/" + name }
 
-// apiServerOptions are the arguments and volumes by which the API server runs beside those
-// of kubeadm.
+// apiServerOptions returns the flags and volumes that muster adds to kubeadm's.
 func apiServerOptions(k cluster.Kubernetes) Component {
 	c := Component{ExtraArgs: []Arg{{"shutdown-delay-duration", shutdownDelay}}}
 	if a := k.Audit; len(a.Policy.Rules) > 0 {
@@ -108,23 +108,22 @@ func apiServerOptions(k cluster.Kubernetes) Component {
 	return c
 }
 
-// APIServerFiles are the files that those arguments name.
+// APIServerFiles returns the audit policy and authentication configuration, by file name.
 func APIServerFiles(k cluster.Kubernetes) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	var err error
 	if p := k.Audit.Policy; len(p.Rules) > 0 {
 		p.APIVersion, p.Kind = "audit.k8s.io/v1", "Policy"
-		files[auditPolicyFile], err = documents(p)
+		files[auditPolicyFile], err = marshalDocuments(p)
 	}
 	if k.OIDC.Issuer != "" && err == nil {
-		files[AuthenticationFile], err = documents(authenticationOf(k.OIDC))
+		files[AuthenticationFile], err = marshalDocuments(authenticationOf(k.OIDC))
 	}
 	return files, err
 }
 
-// authenticationConfiguration is the part of apiserver.config.k8s.io/v1, which Kubernetes
-// has since 1.34, that the flags --oidc-… stand for. The API server reads a changed file
-// while it runs.
+// authenticationConfiguration is the subset of apiserver.config.k8s.io/v1 (Kubernetes 1.34 and
+// later) that corresponds to the --oidc-… flags. The API server reloads the file when it changes.
 type authenticationConfiguration struct {
 	APIVersion string `yaml:"apiVersion"`
 	Kind       string `yaml:"kind"`
@@ -174,6 +173,6 @@ func authenticationOf(o cluster.OIDC) authenticationConfiguration {
 	return authenticationConfiguration{APIVersion: "apiserver.config.k8s.io/v1", Kind: "AuthenticationConfiguration", JWT: []jwt{j}}
 }
 
-// EncryptionFlags have an API server encrypt Secrets. The file lies in a directory that
-// kubeadm gives to every API server, and that kubeadm reset empties.
+// EncryptionFlags enable the encryption of Secrets. The file is in a directory that kubeadm mounts
+// into every API server, and that kubeadm reset empties.
 var EncryptionFlags = []Arg{{encryption.ConfigFlag, layout.Encryption}, {encryption.ReloadFlag, "true"}}

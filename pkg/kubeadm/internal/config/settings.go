@@ -19,6 +19,7 @@ import (
 // StaticPod is a control plane component: its manifest, and its place in a ClusterConfiguration.
 type StaticPod struct{ Manifest, key string }
 
+// The static pods that kubeadm writes.
 var (
 	EtcdPod      = StaticPod{layout.Manifests + "/etcd.yaml", "etcd.local"}
 	APIServerPod = StaticPod{layout.APIServer, "apiServer"}
@@ -107,7 +108,7 @@ func (p StaticPod) section(configuration *yaml.Node) *yaml.Node {
 
 // Configured returns the flags and volumes that a ClusterConfiguration adds to the component.
 func (p StaticPod) Configured(configuration *yaml.Node) (c Component, err error) {
-	if section := below(configuration, strings.Split(p.key, ".")...); section != nil {
+	if section := lookup(configuration, strings.Split(p.key, ".")...); section != nil {
 		if err := section.Decode(&c); err != nil {
 			return c, fmt.Errorf("reading %s: %w", p.key, err)
 		}
@@ -115,7 +116,7 @@ func (p StaticPod) Configured(configuration *yaml.Node) (c Component, err error)
 	return c, nil
 }
 
-// Merge applies the differences between was and is to a ClusterConfiguration, and leaves the rest.
+// Merge applies the differences between was and is to a ClusterConfiguration, and keeps the rest.
 func (p StaticPod) Merge(configuration *yaml.Node, was, is Settings) (changed bool, err error) {
 	before, err := p.Configured(configuration)
 	if err != nil {
@@ -157,6 +158,7 @@ func keysOfBoth[V any](a, b map[string]V) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))))
 }
 
+// FlagValues returns all values of a flag.
 func FlagValues(args []Arg, name string) (values []string) {
 	for _, a := range args {
 		if a.Name == name {
@@ -173,6 +175,7 @@ func (s Settings) Only(names ...string) Settings {
 	return Settings{Args: args}
 }
 
+// BackendQuotaFlag sets etcd's database size limit.
 const BackendQuotaFlag = "quota-backend-bytes"
 
 // BackendQuota returns the limit that values of that flag set, as etcd reads them.

@@ -32,8 +32,8 @@ func TestJoinUnitWaitsLongest(t *testing.T) {
 		timeout string
 		times   int
 	}{
-		{generous.Discovery, 1}, {generous.KubernetesAPICall, apiCalls}, {generous.EtcdAPICall, etcdCalls},
-		{generous.KubeletHealthCheck, 1}, {generous.TLSBootstrap, 1}, {generous.ControlPlaneComponentHealthCheck, 1},
+		{longTimeouts.Discovery, 1}, {longTimeouts.KubernetesAPICall, apiCalls}, {longTimeouts.EtcdAPICall, etcdCalls},
+		{longTimeouts.KubeletHealthCheck, 1}, {longTimeouts.TLSBootstrap, 1}, {longTimeouts.ControlPlaneComponentHealthCheck, 1},
 	} {
 		one, err := time.ParseDuration(wait.timeout)
 		if err != nil {

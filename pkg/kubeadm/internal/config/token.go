@@ -9,8 +9,8 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// NewToken makes a bootstrap token: 6 characters that name it and 16 that prove
-// it, of [a-z0-9] (80 random bits in the second part).
+// NewToken generates a bootstrap token: a 6-character ID and a 16-character secret (80 random
+// bits), both from [a-z0-9].
 func NewToken(random io.Reader) (cluster.Secret, error) {
 	raw := make([]byte, 14)
 	if _, err := io.ReadFull(random, raw); err != nil {

@@ -9,18 +9,18 @@ import (
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// upgradeConfiguration is the part of kubeadm's that muster writes. kubeadm upgrade apply
-// reads the one half, kubeadm upgrade node the other.
+// upgradeConfiguration is the subset of kubeadm's UpgradeConfiguration that muster writes. kubeadm
+// upgrade apply reads Apply, and kubeadm upgrade node reads Node.
 type upgradeConfiguration struct {
-	APIVersion string      `yaml:"apiVersion"`
-	Kind       string      `yaml:"kind"`
-	Apply      upgradeWork `yaml:"apply"`
-	Node       upgradeWork `yaml:"node"`
-	Timeouts   timeouts    `yaml:"timeouts"`
+	APIVersion string         `yaml:"apiVersion"`
+	Kind       string         `yaml:"kind"`
+	Apply      upgradeOptions `yaml:"apply"`
+	Node       upgradeOptions `yaml:"node"`
+	Timeouts   timeouts       `yaml:"timeouts"`
 }
 
-type upgradeWork struct {
-	KubernetesVersion     string   `yaml:"kubernetesVersion,omitempty"` // node takes what apply stored in the cluster
+type upgradeOptions struct {
+	KubernetesVersion     string   `yaml:"kubernetesVersion,omitempty"` // upgrade node uses the version that upgrade apply stored
 	CertificateRenewal    bool     `yaml:"certificateRenewal"`
 	EtcdUpgrade           bool     `yaml:"etcdUpgrade"`
 	IgnorePreflightErrors []string `yaml:"ignorePreflightErrors,omitempty"`
@@ -29,12 +29,12 @@ type upgradeWork struct {
 	ImagePullSerial       bool     `yaml:"imagePullSerial"`
 }
 
-// Upgrade is the file for kubeadm upgrade. etcd says that its version changes: else
-// its data is not copied, and it is not restarted.
+// Upgrade returns the file for kubeadm upgrade. etcd is true if the etcd version changes;
+// otherwise kubeadm neither copies its data nor restarts it.
 func Upgrade(k cluster.Kubernetes, version string, etcd bool, perComponent time.Duration) ([]byte, error) {
 	ignore := slices.Sorted(slices.Values(k.IgnorePreflightErrors))
-	work := upgradeWork{
-		// The agent renews certificates, all at once and in turns.
+	work := upgradeOptions{
+		// The agent renews certificates itself, one server at a time.
 		CertificateRenewal: false, EtcdUpgrade: etcd, IgnorePreflightErrors: slices.Compact(ignore),
 		// Without them the kubelet would listen on all addresses.
 		Patches:         patches{Directory: layout.KubeadmPatches},
@@ -42,14 +42,14 @@ func Upgrade(k cluster.Kubernetes, version string, etcd bool, perComponent time.
 	}
 	apply := work
 	apply.KubernetesVersion = version
-	// The startup probes in the manifests are made of these timeouts, and stay as they were.
-	limits := generous
+	// kubeadm derives the startup probes from these timeouts, so they must match those of init.
+	limits := longTimeouts
 	limits.UpgradeManifests = perComponent.String()
-	return documents(upgradeConfiguration{APIVersion: apiVersion, Kind: "UpgradeConfiguration", Apply: apply, Node: work, Timeouts: limits})
+	return marshalDocuments(upgradeConfiguration{APIVersion: apiVersion, Kind: "UpgradeConfiguration", Apply: apply, Node: work, Timeouts: limits})
 }
 
-// UpgradeEnv says which kubeadm the unit runs, and what it does. The first control plane
-// applies the version to the cluster, all others follow it.
+// UpgradeEnv returns the unit's environment file, which selects the kubeadm binary and subcommand.
+// The first control plane runs upgrade apply, and all other nodes run upgrade node.
 func UpgradeEnv(version string, first bool) []byte {
 	work := "node"
 	if first {

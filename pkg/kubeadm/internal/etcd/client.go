@@ -13,20 +13,21 @@ import (
 	"github.com/mustermetal/muster/pkg/kubeapi"
 )
 
-// ClientPort is where members of etcd answer clients.
+// ClientPort is etcd's client port. The peer port is the next one.
 const ClientPort = 2379
 
-// ClientURL is where the etcd beside an API server answers, which listens at the address
-// that the API server advertises; on lo it has 127.0.0.1 or ::1, by the family of that.
+// ClientURL returns the client URL of the member on the same server as an API server. It uses the
+// advertised address, because the loopback address depends on the IP family.
 func ClientURL(apiServer netip.Addr) string {
 	return "https://" + netip.AddrPortFrom(apiServer, ClientPort).String()
 }
 
+// PeerURL returns the peer URL of the member at an address.
 func PeerURL(at netip.Addr) string {
 	return "https://" + netip.AddrPortFrom(at, ClientPort+1).String()
 }
 
-// PeerAddress is where the other members reach one.
+// PeerAddress returns the IP address in a member's peer URLs.
 func PeerAddress(urls []string) (at netip.Addr) {
 	for _, peer := range urls {
 		if u, err := url.Parse(peer); err == nil {
@@ -52,26 +53,26 @@ type Client struct {
 func New(d Deps) Client { return Client{client: d.HTTP, base: d.URL} }
 
 // Close closes idle connections. The client remains usable.
-func (g Client) Close() { g.client.CloseIdleConnections() }
+func (c Client) Close() { c.client.CloseIdleConnections() }
 
 // withTimeout returns a client with another request timeout; 0 means none.
-func (g Client) withTimeout(timeout time.Duration) Client {
-	client := *g.client
+func (c Client) withTimeout(timeout time.Duration) Client {
+	client := *c.client
 	client.Timeout = timeout
-	return Client{client: &client, base: g.base}
+	return Client{client: &client, base: c.base}
 }
 
-// Call sends one question to the gateway, and decodes the answer into out.
-func (g Client) Call(ctx context.Context, path string, question, out any) error {
-	body, err := json.Marshal(question)
+// Call sends one request to the gateway, and decodes the response into out unless it is nil.
+func (c Client) Call(ctx context.Context, path string, in, out any) error {
+	body, err := json.Marshal(in)
 	if err != nil {
 		return fmt.Errorf("asking etcd: %w", err)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, g.base+path, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, bytes.NewReader(body))
 	if err != nil {
 		return fmt.Errorf("asking etcd: %w", err)
 	}
-	response, err := g.client.Do(request)
+	response, err := c.client.Do(request)
 	if err != nil {
 		return fmt.Errorf("asking etcd: %w", err)
 	}

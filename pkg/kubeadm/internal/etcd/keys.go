@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// etcdRange is a page of keys.
-type etcdRange struct {
+// rangeResponse is a page of keys.
+type rangeResponse struct {
 	KVs []struct {
 		Key, Value []byte
 		Modified   int64 `json:"mod_revision,string"`
@@ -20,17 +20,17 @@ type etcdRange struct {
 const (
 	changedPageBytes = 16 << 20
 	changedFirstPage = 10
-	changedLongPage  = 5000
+	changedMaxPage   = 5000
 )
 
 // CountChanged counts the Kubernetes objects modified after a revision, except events and leases.
 // sizeInUse is the database size, from which the page size is estimated. The client filters: with
 // min_mod_revision etcd would ignore the limit, and load the whole keyspace for every page.
-func (g Client) CountChanged(ctx context.Context, since, sizeInUse int64) (n int, err error) {
+func (c Client) CountChanged(ctx context.Context, since, sizeInUse int64) (n int, err error) {
 	var keys int64
 	for from, limit := []byte("/registry/"), int64(changedFirstPage); ; {
-		var page etcdRange
-		if err := g.Call(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": limit}, &page); err != nil {
+		var page rangeResponse
+		if err := c.Call(ctx, "/v3/kv/range", map[string]any{"key": from, "range_end": []byte("/registry0"), "serializable": true, "keys_only": true, "limit": limit}, &page); err != nil {
 			return 0, err
 		}
 		for _, kv := range page.KVs {
@@ -44,6 +44,6 @@ func (g Client) CountChanged(ctx context.Context, since, sizeInUse int64) (n int
 			return n, nil
 		}
 		keys = max(keys, page.Count)
-		limit = min(max(changedPageBytes*keys/max(sizeInUse, 1), changedFirstPage), changedLongPage)
+		limit = min(max(changedPageBytes*keys/max(sizeInUse, 1), changedFirstPage), changedMaxPage)
 	}
 }

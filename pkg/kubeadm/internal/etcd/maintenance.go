@@ -12,16 +12,16 @@ import (
 )
 
 // Snapshot streams a snapshot of the member's database. It fails if no data arrives for as long as stall.
-func (g Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration) error {
+func (c Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(stall, func() { cancel(fmt.Errorf("no data arrived for %s", stall)) })
 	defer watchdog.Stop()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, g.base+"/v3/maintenance/snapshot", strings.NewReader("{}"))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"/v3/maintenance/snapshot", strings.NewReader("{}"))
 	if err != nil {
 		return err
 	}
-	response, err := g.withTimeout(0).client.Do(request)
+	response, err := c.withTimeout(0).client.Do(request)
 	if err != nil {
 		return fmt.Errorf("asking etcd: %w", err)
 	}
@@ -29,23 +29,23 @@ func (g Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration)
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("etcd answered %s to the request for a snapshot", response.Status)
 	}
-	for pieces := json.NewDecoder(response.Body); ; {
-		var piece struct {
+	for decoder := json.NewDecoder(response.Body); ; {
+		var chunk struct {
 			Result struct{ Blob []byte }
 			Error  struct{ Message string }
 		}
-		switch err := pieces.Decode(&piece); {
+		switch err := decoder.Decode(&chunk); {
 		case ctx.Err() != nil:
 			return fmt.Errorf("reading etcd's snapshot: %w", context.Cause(ctx))
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
 			return fmt.Errorf("reading etcd's snapshot: %w", err)
-		case piece.Error.Message != "":
-			return fmt.Errorf("etcd ended its snapshot: %s", piece.Error.Message)
+		case chunk.Error.Message != "":
+			return fmt.Errorf("etcd ended its snapshot: %s", chunk.Error.Message)
 		}
-		watchdog.Stop() // a slow disk is not a silent etcd
-		if _, err := to.Write(piece.Result.Blob); err != nil {
+		watchdog.Stop() // a slow local disk must not count as a stalled stream
+		if _, err := to.Write(chunk.Result.Blob); err != nil {
 			return err
 		}
 		watchdog.Reset(stall)
@@ -53,16 +53,16 @@ func (g Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration)
 }
 
 // Defragment defragments the member's database. The member serves no requests meanwhile.
-func (g Client) Defragment(ctx context.Context, timeout time.Duration) error {
-	return g.withTimeout(timeout).Call(ctx, "/v3/maintenance/defragment", struct{}{}, nil)
+func (c Client) Defragment(ctx context.Context, timeout time.Duration) error {
+	return c.withTimeout(timeout).Call(ctx, "/v3/maintenance/defragment", struct{}{}, nil)
 }
 
 // ClearNoSpaceAlarms disarms NOSPACE. Alarms are part of the database, so they outlive the members
 // that raised them. etcd raises a new one if it is still full.
-func (g Client) ClearNoSpaceAlarms(ctx context.Context) error {
+func (c Client) ClearNoSpaceAlarms(ctx context.Context) error {
 	const path = "/v3/maintenance/alarm"
 	var active struct{ Alarms []map[string]string }
-	if err := g.Call(ctx, path, map[string]string{"action": "GET"}, &active); err != nil {
+	if err := c.Call(ctx, path, map[string]string{"action": "GET"}, &active); err != nil {
 		return err
 	}
 	for _, alarm := range active.Alarms {
@@ -70,7 +70,7 @@ func (g Client) ClearNoSpaceAlarms(ctx context.Context) error {
 			continue
 		}
 		alarm["action"] = "DEACTIVATE"
-		if err := g.Call(ctx, path, alarm, nil); err != nil {
+		if err := c.Call(ctx, path, alarm, nil); err != nil {
 			return err
 		}
 	}

@@ -15,11 +15,10 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// healthPatience is for one etcd member to say that it is healthy; one that has no
-// leader takes longer and is not.
-const healthPatience = 3 * time.Second
+// healthTimeout bounds one health check. A member without a leader takes longer, and is unhealthy.
+const healthTimeout = 3 * time.Second
 
-// Member is what etcd says of a member.
+// Member is an entry in etcd's member list.
 type Member struct {
 	ID         string   `json:"ID"`
 	Name       string   `json:"name"` // empty until it has started once
@@ -28,28 +27,28 @@ type Member struct {
 	IsLearner  bool     `json:"isLearner"`
 }
 
-// List is of all members, by the path of etcd's JSON gateway (etcd 3.5 to 3.7). One that a
-// majority agrees on is not to be had without a majority.
-func (g Client) List(ctx context.Context, agreed bool) ([]Member, error) {
+// List returns all members. A linearizable list needs a quorum; otherwise it may be stale.
+func (c Client) List(ctx context.Context, linearizable bool) ([]Member, error) {
 	var list struct {
 		Members []Member `json:"members"`
 	}
-	err := g.Call(ctx, "/v3/cluster/member/list", map[string]bool{"linearizable": agreed}, &list)
+	err := c.Call(ctx, "/v3/cluster/member/list", map[string]bool{"linearizable": linearizable}, &list)
 	return list.Members, err
 }
 
-// HasVoter says whether one of them votes.
-func (g Client) HasVoter(ctx context.Context, is func(Member) bool) (bool, error) {
-	list, err := g.List(ctx, false)
-	return slices.ContainsFunc(list, func(m Member) bool { return is(m) && !m.IsLearner }), err
+// HasVoter reports whether a voting member matches.
+func (c Client) HasVoter(ctx context.Context, match func(Member) bool) (bool, error) {
+	list, err := c.List(ctx, false)
+	return slices.ContainsFunc(list, func(m Member) bool { return match(m) && !m.IsLearner }), err
 }
 
-func (g Client) HasMember(ctx context.Context, node string, address netip.Addr) (bool, error) {
-	list, err := g.List(ctx, true)
+// HasMember reports whether a linearizable list has a member with this name or peer address.
+func (c Client) HasMember(ctx context.Context, node string, address netip.Addr) (bool, error) {
+	list, err := c.List(ctx, true)
 	return slices.ContainsFunc(list, func(m Member) bool { return m.Name == node || PeerAddress(m.PeerURLs) == address }), err
 }
 
-func (x Member) read() (plan.EtcdMember, error) {
+func (x Member) toPlan() (plan.EtcdMember, error) {
 	id, err := strconv.ParseUint(x.ID, 10, 64)
 	if err != nil {
 		return plan.EtcdMember{}, fmt.Errorf("reading etcd's members: the id %q is no number", x.ID)
@@ -57,14 +56,15 @@ func (x Member) read() (plan.EtcdMember, error) {
 	return plan.EtcdMember{ID: id, Name: x.Name, Address: PeerAddress(x.PeerURLs), Learner: x.IsLearner}, nil
 }
 
-func (g Client) Learners(ctx context.Context) ([]plan.EtcdMember, error) {
-	list, err := g.List(ctx, false)
+// Learners returns the learners, without contacting any other member.
+func (c Client) Learners(ctx context.Context) ([]plan.EtcdMember, error) {
+	list, err := c.List(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	var out []plan.EtcdMember
 	for _, x := range list {
-		m, err := x.read()
+		m, err := x.toPlan()
 		if err != nil {
 			return nil, err
 		}
@@ -75,75 +75,77 @@ func (g Client) Learners(ctx context.Context) ([]plan.EtcdMember, error) {
 	return out, nil
 }
 
-func (g Client) Members(ctx context.Context) ([]plan.EtcdMember, error) {
-	list, err := g.List(ctx, false)
+// Members returns all members with their health.
+func (c Client) Members(ctx context.Context) ([]plan.EtcdMember, error) {
+	list, err := c.List(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]plan.EtcdMember, 0, len(list))
 	for _, x := range list {
-		m, err := x.read()
+		m, err := x.toPlan()
 		if err != nil {
 			return nil, err
 		}
 		for _, at := range x.ClientURLs {
-			answers, healthy, full := Client{g.client, at}.Health(ctx)
-			m.Answers, m.Healthy, m.Full = m.Answers || answers, m.Healthy || healthy, m.Full || full
+			reachable, healthy, full := Client{c.client, at}.Health(ctx)
+			m.Answers, m.Healthy, m.Full = m.Answers || reachable, m.Healthy || healthy, m.Full || full
 		}
 		out = append(out, m)
 	}
 	return out, nil
 }
 
-// Health asks a member for its health, which includes that it knows a leader. One whose
-// database is full (alarm NOSPACE) answers 503 too, and says so.
-func (g Client) Health(ctx context.Context) (answers, healthy, full bool) {
-	ctx, cancel := context.WithTimeout(ctx, healthPatience)
+// Health checks the member's health, which includes having a leader. A member with a NOSPACE alarm
+// also responds with 503, and names the alarm.
+func (c Client) Health(ctx context.Context) (reachable, healthy, full bool) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, g.base+"/health", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.base+"/health", nil)
 	if err != nil {
 		return false, false, false
 	}
-	response, err := g.client.Do(request)
+	response, err := c.client.Do(request)
 	if err != nil {
 		return false, false, false
 	}
 	defer response.Body.Close()
-	var said struct{ Reason string }
+	var body struct{ Reason string }
 	if data, err := kubeapi.ReadAnswer(response.Body); err == nil && len(data) > 0 {
-		_ = json.Unmarshal(data, &said) // what is no JSON says nothing
+		_ = json.Unmarshal(data, &body) // a body that is not JSON has no reason
 	}
-	return true, response.StatusCode == http.StatusOK, strings.Contains(said.Reason, "NOSPACE")
+	return true, response.StatusCode == http.StatusOK, strings.Contains(body.Reason, "NOSPACE")
 }
 
-func (g Client) Remove(ctx context.Context, id uint64) error {
-	err := g.RemoveOnce(ctx, strconv.FormatUint(id, 10))
+// Remove removes a member. It succeeds if the member is already gone.
+func (c Client) Remove(ctx context.Context, id uint64) error {
+	err := c.RemoveOnce(ctx, strconv.FormatUint(id, 10))
 	if err == nil {
 		return nil
 	}
-	members, looked := g.Members(ctx)
-	if looked == nil {
+	members, listErr := c.Members(ctx)
+	if listErr == nil {
 		for _, m := range members {
 			if m.ID == id {
 				return err
 			}
 		}
-		return nil // it is gone: the answer was lost
+		return nil // the member was removed, and only the response was lost
 	}
 	return err
 }
 
 // RemoveOnce removes a member by the ID that List returned. Unlike Remove, it fails if the member is gone.
-func (g Client) RemoveOnce(ctx context.Context, id string) error {
-	return g.Call(ctx, "/v3/cluster/member/remove", map[string]string{"ID": id}, nil)
+func (c Client) RemoveOnce(ctx context.Context, id string) error {
+	return c.Call(ctx, "/v3/cluster/member/remove", map[string]string{"ID": id}, nil)
 }
 
 // AddLearner adds a learner with the given peer address.
-func (g Client) AddLearner(ctx context.Context, at netip.Addr) error {
-	return g.Call(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{PeerURL(at)}, "isLearner": true}, nil)
+func (c Client) AddLearner(ctx context.Context, at netip.Addr) error {
+	return c.Call(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{PeerURL(at)}, "isLearner": true}, nil)
 }
 
 // Promote makes a learner a voting member. It fails until the learner has caught up.
-func (g Client) Promote(ctx context.Context, id string) error {
-	return g.Call(ctx, "/v3/cluster/member/promote", map[string]string{"ID": id}, nil)
+func (c Client) Promote(ctx context.Context, id string) error {
+	return c.Call(ctx, "/v3/cluster/member/promote", map[string]string{"ID": id}, nil)
 }

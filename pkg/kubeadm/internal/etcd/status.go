@@ -10,7 +10,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Status is what a member says of itself, with or without a leader.
+// Status is a member's own status, which it reports even without a leader.
 type Status struct {
 	Header struct {
 		Cluster  string `json:"cluster_id"`
@@ -29,19 +29,20 @@ type Status struct {
 const DefaultQuota = 2 << 30
 
 // Status returns the member's status.
-func (g Client) Status(ctx context.Context) (s Status, err error) {
-	err = g.Call(ctx, "/v3/maintenance/status", struct{}{}, &s)
+func (c Client) Status(ctx context.Context) (s Status, err error) {
+	err = c.Call(ctx, "/v3/maintenance/status", struct{}{}, &s)
 	return s, err
 }
 
-func (g Client) MemberStatus(ctx context.Context) member.EtcdStatus {
-	s, err := g.Status(ctx)
+// MemberStatus returns the status and the voters. If the request fails, only Down may be set.
+func (c Client) MemberStatus(ctx context.Context) member.EtcdStatus {
+	s, err := c.Status(ctx)
 	if err != nil {
 		return member.EtcdStatus{Down: errors.Is(err, syscall.ECONNREFUSED)}
 	}
 	out := member.EtcdStatus{Cluster: s.Header.Cluster, Leader: s.Leader != "" && s.Leader != "0", Revision: s.Header.Revision, Index: s.Index, Full: strings.Contains(strings.Join(s.Errors, " "), "NOSPACE")}
 	out.Size, out.SizeInUse, out.Quota = s.DBSize, s.DBSizeInUse, max(0, cmp.Or(s.Quota, DefaultQuota)) // negative: no quota
-	members, _ := g.List(ctx, false)                                                                    // a learner lists none
+	members, _ := c.List(ctx, false)                                                                    // a learner rejects this request
 	for _, m := range members {
 		if !m.IsLearner {
 			out.Voters = append(out.Voters, member.EtcdVoter{Name: m.Name, Address: PeerAddress(m.PeerURLs)})

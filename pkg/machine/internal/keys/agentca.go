@@ -12,46 +12,46 @@ import (
 	"github.com/mustermetal/muster/pkg/identity"
 )
 
-// EnsureAgentCA makes the agent CA this server would lead with, once. It signs
-// nothing until a decree names its hash.
-func (t *Store) EnsureAgentCA() (string, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.ca != nil {
-		return t.ca.Hash(), nil
+// EnsureAgentCA generates, once, the candidate agent CA that this server would use as leader. The
+// CA signs nothing until a decree pins its hash.
+func (s *Store) EnsureAgentCA() (string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ca != nil {
+		return s.ca.Hash(), nil
 	}
-	cert, errCert := os.ReadFile(t.path(candidateCA))
-	key, errKey := os.ReadFile(t.path(candidateCAKey))
+	cert, errCert := os.ReadFile(s.path(candidateCA))
+	key, errKey := os.ReadFile(s.path(candidateCAKey))
 	if errCert == nil && errKey == nil {
 		ca, err := identity.ParseAuthority(cert, key)
 		if err != nil {
-			return "", fmt.Errorf("reading the agent CA made beforehand: %w (if this server never led, remove %s)", err, t.path(candidateCA))
+			return "", fmt.Errorf("reading the agent CA made beforehand: %w (if this server never led, remove %s)", err, s.path(candidateCA))
 		}
-		if ca.Certificate().Subject.SerialNumber == t.specID { // else another cluster's
+		if ca.Certificate().Subject.SerialNumber == s.specID { // otherwise it belongs to another cluster
 			return ca.Hash(), nil
 		}
 	}
-	ca, err := identity.NewAuthority(t.specID)
+	ca, err := identity.NewAuthority(s.specID)
 	if err != nil {
 		return "", err
 	}
 	if key, err = ca.KeyPEM(); err != nil {
 		return "", err
 	}
-	// The certificate comes last: a pair without it was never proposed.
-	if err := t.write(candidateCAKey, key); err != nil {
+	// The certificate is written last, so a key without it was never proposed.
+	if err := s.write(candidateCAKey, key); err != nil {
 		return "", err
 	}
-	return ca.Hash(), t.write(candidateCA, ca.CertPEM())
+	return ca.Hash(), s.write(candidateCA, ca.CertPEM())
 }
 
-// AgentCA returns certificate and key for another control plane. Once that CA was replaced,
-// the key is among the members' keys.
-func (t *Store) AgentCA() ([]byte, error) {
-	if keys := t.MemberKeys(); keys.State.CA > 0 {
+// AgentCA returns the certificate and key for another control plane. After a CA rotation it
+// returns only the certificate, because the key is part of the member keys.
+func (s *Store) AgentCA() ([]byte, error) {
+	if keys := s.MemberKeys(); keys.State.CA > 0 {
 		return keys.Lineage[0], nil
 	}
-	ca := t.authority()
+	ca := s.authority()
 	if ca == nil {
 		return nil, fmt.Errorf("this server does not hold the agent CA: %w", agent.ErrNotReady)
 	}
@@ -62,25 +62,25 @@ func (t *Store) AgentCA() ([]byte, error) {
 	return append(ca.CertPEM(), key...), nil
 }
 
-// AdoptAgentCA stores the agent CA, if it is the pinned one.
-func (t *Store) AdoptAgentCA(bundle []byte, pinned string) error {
-	t.changing.Lock()
-	defer t.changing.Unlock()
+// AdoptAgentCA stores the agent CA if it matches the pinned hash.
+func (s *Store) AdoptAgentCA(bundle []byte, pinned string) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	cert, key, err := splitPair(bundle)
 	if err != nil {
 		return err
 	}
-	if first, err := identity.ParseCertificate(cert); err == nil && identity.Hash(first) == pinned && (len(key) == 0 || t.MemberKeys().State.CA > 0) {
-		return t.write(AgentCAFile, cert)
+	if first, err := identity.ParseCertificate(cert); err == nil && identity.Hash(first) == pinned && (len(key) == 0 || s.MemberKeys().State.CA > 0) {
+		return s.write(AgentCAFile, cert)
 	}
 	ca, err := identity.ParseAuthority(cert, key)
 	if err != nil {
 		return err
 	}
-	return t.adopt(ca, pinned)
+	return s.adopt(ca, pinned)
 }
 
-// splitPair takes apart what AgentCA put together: certificate, then key.
+// splitPair splits the result of AgentCA into certificate and key.
 func splitPair(bundle []byte) (cert, key []byte, err error) {
 	block, rest := pem.Decode(bundle)
 	if block == nil {
@@ -89,7 +89,7 @@ func splitPair(bundle []byte) (cert, key []byte, err error) {
 	return pem.EncodeToMemory(block), rest, nil
 }
 
-func (t *Store) adopt(ca *identity.Authority, pinned string) error {
+func (s *Store) adopt(ca *identity.Authority, pinned string) error {
 	if ca.Hash() != pinned {
 		return fmt.Errorf("the agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
 	}
@@ -97,37 +97,37 @@ func (t *Store) adopt(ca *identity.Authority, pinned string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.write(AgentCAKeyFile, key); err != nil {
+	if err := s.write(AgentCAKeyFile, key); err != nil {
 		return err
 	}
-	if err := t.write(AgentCAFile, ca.CertPEM()); err != nil {
+	if err := s.write(AgentCAFile, ca.CertPEM()); err != nil {
 		return err
 	}
-	t.mu.Lock()
-	t.ca = ca
-	t.mu.Unlock()
+	s.mu.Lock()
+	s.ca = ca
+	s.mu.Unlock()
 	return nil
 }
 
-func (t *Store) authority() *identity.Authority {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.ca
+func (s *Store) authority() *identity.Authority {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ca
 }
 
-// CanSign says whether this server holds the agent CA.
-func (t *Store) CanSign() bool { return t.authority() != nil }
+// CanSign reports whether this server has the agent CA's key.
+func (s *Store) CanSign() bool { return s.authority() != nil }
 
-// Lead makes the candidate agent CA the agent CA, once the decree names it.
-func (t *Store) Lead(pinned string) error {
-	if ca := t.authority(); ca != nil {
+// Lead promotes the candidate to the agent CA, once the decree pins it.
+func (s *Store) Lead(pinned string) error {
+	if ca := s.authority(); ca != nil {
 		if ca.Hash() != pinned {
 			return fmt.Errorf("this server's agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
 		}
 		return nil
 	}
-	cert, errCert := os.ReadFile(t.path(candidateCA))
-	key, errKey := os.ReadFile(t.path(candidateCAKey))
+	cert, errCert := os.ReadFile(s.path(candidateCA))
+	key, errKey := os.ReadFile(s.path(candidateCAKey))
 	if err := errors.Join(errCert, errKey); err != nil {
 		return fmt.Errorf("reading the agent CA made beforehand: %w", err)
 	}
@@ -135,21 +135,22 @@ func (t *Store) Lead(pinned string) error {
 	if err != nil {
 		return err
 	}
-	return t.adopt(ca, pinned)
+	return s.adopt(ca, pinned)
 }
 
-// Keep drops the leaf and the agent CA that are not of the pinned one: a decree
-// was superseded, and what its leader signed is worth nothing any more. The key
-// of the leaf stays: it is this instance's.
-func (t *Store) Keep(pinned string) error {
-	_, ca, err := t.readAgentCA()
+// Keep removes the leaf certificate and the agent CA unless they match the pinned hash: what a
+// superseded leader signed is no longer valid. The leaf key stays, because it belongs to this
+// instance.
+func (s *Store) Keep(pinned string) error {
+	_, ca, err := s.readAgentCA()
 	if err != nil || ca == nil || pinned == "" || identity.Hash(ca) == pinned {
 		return err
 	}
-	return cmp.Or(t.remove(MemberKeysFile, AgentCAKeyFile, LeafFile, AgentCAFile), t.reload())
+	return cmp.Or(s.remove(MemberKeysFile, AgentCAKeyFile, LeafFile, AgentCAFile), s.reload())
 }
 
-// Notary reads the keys in a directory. Without them it neither signs nor believes anything.
+// Notary loads the keys in a directory. If they are missing, the result can neither sign nor
+// verify.
 func Notary(dir string, withLeaf bool) identity.Notary {
 	var files [4][]byte
 	for i, name := range []string{AgentCAFile, AgentCAKeyFile, LeafFile, LeafKeyFile} {

@@ -18,7 +18,7 @@ import (
 // Members implements bootstrap.MemberKeys on the files of a Store.
 type Members struct{ *Store }
 
-// ReadMemberKeys returns the zero value where there is no file.
+// ReadMemberKeys returns the zero value if the file does not exist.
 func ReadMemberKeys(dir string) (identity.MemberKeys, error) {
 	path := filepath.Join(dir, MemberKeysFile)
 	data, err := os.ReadFile(path)
@@ -32,42 +32,43 @@ func ReadMemberKeys(dir string) (identity.MemberKeys, error) {
 	return keys, err
 }
 
-func (t *Store) MemberKeys() identity.MemberKeys {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.keys
+// MemberKeys returns the current member keys.
+func (s *Store) MemberKeys() identity.MemberKeys {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.keys
 }
 
-// store writes the keys, and has everything use them.
-func (t *Store) store(keys identity.MemberKeys) error {
+// store writes the member keys and starts using them.
+func (s *Store) store(keys identity.MemberKeys) error {
 	data, err := keys.Marshal(true)
 	if err == nil {
-		err = t.write(MemberKeysFile, data)
+		err = s.write(MemberKeysFile, data)
 	}
 	if err == nil && keys.CAKeys != nil {
-		err = t.remove(AgentCAKeyFile) // it is among them while it is needed
+		err = s.remove(AgentCAKeyFile) // the member keys contain it for as long as it is needed
 	}
 	if err != nil {
 		return err
 	}
-	return t.reload()
+	return s.reload()
 }
 
-func (t *Store) reload() error {
-	next := Store{dir: t.dir, self: t.self, specID: t.specID}
+func (s *Store) reload() error {
+	next := Store{dir: s.dir, self: s.self, specID: s.specID}
 	if err := next.load(); err != nil {
 		return err
 	}
-	t.mu.Lock()
-	t.agents, t.ca, t.keys = next.agents, next.ca, next.keys
-	t.mu.Unlock()
-	return t.changed()
+	s.mu.Lock()
+	s.agents, s.ca, s.keys = next.agents, next.ca, next.keys
+	s.mu.Unlock()
+	return s.changed()
 }
 
-// follow takes the CAs of an enrolment that has more than the decree's. The rest of their keys
-// comes with the first question for them, as the state has no serial.
-func (t *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, error) {
-	own := t.MemberKeys()
+// follow adopts the CA chain of an enrolment that is longer than the decree's. The serial is
+// reset, so that the next key request fetches the remaining keys.
+func (s *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, error) {
+	own := s.MemberKeys()
 	lineage, err := identity.SplitLineage(e.CA)
 	if err != nil || len(lineage) == 1 && own.State.CA == 0 {
 		return own, err
@@ -84,8 +85,10 @@ func (t *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, e
 	return keys, nil
 }
 
+// State returns the progress of the current key change.
 func (k Members) State() member.KeyState { return k.MemberKeys().State }
 
+// Advance generates and stores the keys for the next state.
 func (k Members) Advance(state member.KeyState) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
@@ -104,6 +107,7 @@ func (k Members) Advance(state member.KeyState) error {
 	return k.store(next)
 }
 
+// Export encodes the keys for another member. Only control planes receive CA keys.
 func (k Members) Export(controlPlane bool) ([]byte, error) {
 	own := k.MemberKeys()
 	if own.State.Serial == 0 || controlPlane && own.State.CA > 0 && own.CAKeys == nil {
@@ -112,6 +116,7 @@ func (k Members) Export(controlPlane bool) ([]byte, error) {
 	return own.Marshal(controlPlane)
 }
 
+// Import stores exported keys if they are newer and descend from this server's.
 func (k Members) Import(data []byte) error {
 	k.changing.Lock()
 	defer k.changing.Unlock()
@@ -126,11 +131,13 @@ func (k Members) Import(data []byte) error {
 	return k.store(keys)
 }
 
+// Stale reports whether this server must enrol again.
 func (k Members) Stale() bool {
 	ring := k.ring()
 	return ring == nil || ring.Stale()
 }
 
+// Revoke replaces the file of revoked instances.
 func (k Members) Revoke(all []member.Revoked) error {
 	data, err := revocation.Marshal(all)
 	if err = errors.Join(err, os.MkdirAll(filepath.Dir(k.revoked.path), 0o700)); err != nil {
@@ -139,21 +146,21 @@ func (k Members) Revoke(all []member.Revoked) error {
 	return durable.WriteFile(k.revoked.path, data, 0o600)
 }
 
-// ForGossip are those that gossip uses, the first, and accepts, and those that only let a server
-// knock. secrets are those of the user-data.
-func ForGossip(members identity.MemberKeys, secrets []identity.Keys) (keys, knock [][]byte) {
+// ForGossip returns the gossip keys, of which the first is used and all are accepted, and the keys
+// that only allow a join request. secrets are derived from the user-data.
+func ForGossip(members identity.MemberKeys, secrets []identity.Keys) (keys, joinKeys [][]byte) {
 	for _, s := range secrets {
-		knock = append(knock, s.Gossip())
+		joinKeys = append(joinKeys, s.Gossip())
 	}
 	if len(members.Gossip) == 0 {
-		return knock, nil
+		return joinKeys, nil
 	}
 	for _, key := range members.Gossip {
 		if len(key) > 0 {
 			keys = append(keys, key)
 		} else {
-			keys, knock = slices.Concat(keys, knock), nil
+			keys, joinKeys = slices.Concat(keys, joinKeys), nil
 		}
 	}
-	return keys, knock
+	return keys, joinKeys
 }

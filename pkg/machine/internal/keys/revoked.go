@@ -14,11 +14,11 @@ import (
 	"github.com/mustermetal/muster/pkg/revocation"
 )
 
-// RevocationPollInterval is how often the agent looks whether there is another list: the
-// directory's process writes it, or, on a worker, the agent itself.
+// RevocationPollInterval is how often the agent checks the file for changes. The directory process
+// writes it on control planes, and the agent on workers.
 const RevocationPollInterval = time.Second
 
-// Revocations keeps the list of revoked instances as the file says.
+// Revocations keeps the list of revoked instances in sync with its file.
 type Revocations struct {
 	path string
 	list *revocation.List
@@ -26,75 +26,76 @@ type Revocations struct {
 	seen fs.FileInfo
 }
 
-// openRevokedFile reads the file; none is an empty list. A damaged one is an error: this
-// server would let somebody in whom it refused before.
-func openRevokedFile(path string, log *slog.Logger) (*Revocations, error) {
-	b := &Revocations{path: path, log: log, list: revocation.NewList(InstanceOf)}
-	return b, b.read()
+// openRevocations reads the file; a missing file is an empty list. A corrupt file is an error,
+// because this server would otherwise accept an instance that it had rejected.
+func openRevocations(path string, log *slog.Logger) (*Revocations, error) {
+	r := &Revocations{path: path, log: log, list: revocation.NewList(InstanceOf)}
+	return r, r.read()
 }
 
-// read takes a file that changed.
-func (b *Revocations) read() error {
-	info, err := os.Stat(b.path)
+// read reloads the file if it has changed.
+func (r *Revocations) read() error {
+	info, err := os.Stat(r.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("looking for the revoked instances: %w", err)
 	}
-	if b.seen != nil && os.SameFile(b.seen, info) && b.seen.ModTime().Equal(info.ModTime()) && b.seen.Size() == info.Size() {
+	if r.seen != nil && os.SameFile(r.seen, info) && r.seen.ModTime().Equal(info.ModTime()) && r.seen.Size() == info.Size() {
 		return nil
 	}
-	data, err := os.ReadFile(b.path)
+	data, err := os.ReadFile(r.path)
 	if err != nil {
 		return fmt.Errorf("reading the revoked instances: %w", err)
 	}
 	revoked, err := revocation.Parse(data)
 	if err != nil {
-		return fmt.Errorf("%s: %w (remove it: it is restored from the directory)", b.path, err)
+		return fmt.Errorf("%s: %w (remove it: it is restored from the directory)", r.path, err)
 	}
-	b.seen = info
-	for _, r := range revoked {
-		if b.list.Check(r.Inst) == nil {
-			b.log.Info("certificate revoked", "name", r.Name, "inst", r.Inst, "connections", b.list.Add(r.Inst))
+	r.seen = info
+	for _, entry := range revoked {
+		if r.list.Check(entry.Inst) == nil {
+			r.log.Info("certificate revoked", "name", entry.Name, "inst", entry.Inst, "connections", r.list.Add(entry.Inst))
 		}
 	}
 	return nil
 }
 
-// Watch follows the file until ctx ends; forget closes this agent's own calls.
-func (b *Revocations) Watch(ctx context.Context, forget func()) error {
+// Watch polls the file until ctx is done. It calls forget to close the agent's outgoing
+// connections when the list changes.
+func (r *Revocations) Watch(ctx context.Context, forget func()) error {
 	tick := time.NewTicker(RevocationPollInterval)
 	defer tick.Stop()
-	said, before := "", len(b.list.Insts())
+	lastError, before := "", len(r.list.Insts())
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		err := b.read()
+		err := r.read()
 		if err == nil {
-			said = ""
-		} else if err.Error() != said {
-			said = err.Error()
-			b.log.Warn("the list of revoked instances stays as it was", "error", err)
+			lastError = ""
+		} else if err.Error() != lastError {
+			lastError = err.Error()
+			r.log.Warn("the list of revoked instances stays as it was", "error", err)
 		}
-		if now := len(b.list.Insts()); now != before {
+		if now := len(r.list.Insts()); now != before {
 			before = now
 			forget()
 		}
 	}
 }
 
-// Identify reads the caller, and refuses each request of one that was removed.
-func (b *Revocations) Identify(cs tls.ConnectionState) (agent.Caller, error) {
+// Identify identifies the caller, and rejects every request from a revoked instance.
+func (r *Revocations) Identify(cs tls.ConnectionState) (agent.Caller, error) {
 	from, err := Identify(cs)
 	if err == nil {
-		err = b.list.Check(from.Inst)
+		err = r.list.Check(from.Inst)
 	}
 	return from, err
 }
 
 // List returns the revoked instances and their tracked connections.
-func (b *Revocations) List() *revocation.List { return b.list }
+func (r *Revocations) List() *revocation.List { return r.list }

@@ -29,7 +29,7 @@ func revoke(t *testing.T, path, inst string) {
 func TestRevokedFollowsTheFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "revoked.json")
 	log := slog.New(slog.DiscardHandler)
-	b, err := openRevokedFile(path, log)
+	b, err := openRevocations(path, log)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestRevokedFollowsTheFile(t *testing.T) {
 			t.Errorf("a damaged list: %v", err)
 		}
 	}
-	if _, err := openRevokedFile(path, log); err == nil {
+	if _, err := openRevocations(path, log); err == nil {
 		t.Error("a server starts with a damaged list")
 	}
 	if err := os.Remove(path); err != nil {

@@ -17,22 +17,22 @@ import (
 	"github.com/mustermetal/muster/pkg/identity"
 )
 
-// Files of the agent's keys below layout.PKI, all 0600 (docs/formats.md).
+// The agent's key files under layout.PKI, all with mode 0600 (docs/formats.md).
 const (
 	AgentCAFile    = "agent-ca.crt"
 	AgentCAKeyFile = "agent-ca.key"
-	candidateCA    = "candidate-agent-ca.crt" // of an agent CA that no decree names yet
+	candidateCA    = "candidate-agent-ca.crt" // not yet pinned by a decree
 	candidateCAKey = "candidate-agent-ca.key"
 	LeafFile       = "agent.crt"
 	LeafKeyFile    = "agent.key"
-	MemberKeysFile = "keys.json" // what has changed since, if anything
+	MemberKeysFile = "keys.json" // only after the keys have first changed
 )
 
-// sealInfo names the purpose of what agents seal to each other.
+// sealInfo is the HPKE context for data that agents encrypt to each other.
 const sealInfo = "muster authorities v1"
 
-// Store keeps this server's keys on disk and gives TLS its configurations. The
-// enrolment leaf is made anew at every start; the agent leaf is got once.
+// Store keeps this server's keys on disk and provides its TLS configurations. The enrolment
+// certificate is reissued at every start; the agent certificate is kept.
 type Store struct {
 	dir         string
 	self        identity.Subject
@@ -40,8 +40,8 @@ type Store struct {
 	enrolment   *identity.Keyring
 	revoked     *Revocations
 	lastRestore func() ([]byte, error)
-	changed     func() error // hears that keys or certificate are others
-	changing    sync.Mutex   // one change at a time
+	changed     func() error // called after the keys or the certificate change
+	changing    sync.Mutex   // serialises changes
 
 	mu     sync.Mutex
 	agents *identity.Keyring // nil until enrolled
@@ -67,14 +67,14 @@ func New(d Deps) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Store{dir: d.Dir, self: d.Self, specID: d.SpecID, enrolment: enrolment, lastRestore: d.LastRestore, changed: func() error { return nil }}
-	if err := t.load(); err != nil {
+	s := &Store{dir: d.Dir, self: d.Self, specID: d.SpecID, enrolment: enrolment, lastRestore: d.LastRestore, changed: func() error { return nil }}
+	if err := s.load(); err != nil {
 		return nil, err
 	}
-	if t.revoked, err = openRevokedFile(d.RevokedFile, d.Log); err != nil {
+	if s.revoked, err = openRevocations(d.RevokedFile, d.Log); err != nil {
 		return nil, err
 	}
-	return t, nil
+	return s, nil
 }
 
 // ClientOnly returns a Store that holds the agent's certificate from dir and changes no files.
@@ -83,40 +83,40 @@ func ClientOnly(dir string) *Store { return &Store{agents: Notary(dir, true).Key
 
 // OnChange sets the function that runs after the keys or the certificate change. Call it
 // before the Store is shared between goroutines.
-func (t *Store) OnChange(changed func() error) { t.changed = changed }
+func (s *Store) OnChange(changed func() error) { s.changed = changed }
 
 // Revocations returns the list of revoked instances.
-func (t *Store) Revocations() *Revocations { return t.revoked }
+func (s *Store) Revocations() *Revocations { return s.revoked }
 
-// load reads what an earlier run got: the agent leaf, and on control planes the
-// agent CA.
-func (t *Store) load() error {
-	if err := os.MkdirAll(t.dir, 0o700); err != nil {
+// load reads the stored agent certificate and, on control planes, the agent CA.
+func (s *Store) load() error {
+	if err := os.MkdirAll(s.dir, 0o700); err != nil {
 		return fmt.Errorf("making the directory of keys: %w", err)
 	}
-	root, ca, err := t.readAgentCA()
+	root, ca, err := s.readAgentCA()
 	if err != nil || ca == nil {
 		return err
 	}
-	if ca.Subject.SerialNumber != t.specID {
-		// Another cluster's; its CA goes last, because by it the rest is known.
-		return t.remove(MemberKeysFile, AgentCAKeyFile, LeafFile, LeafKeyFile, AgentCAFile)
+	if ca.Subject.SerialNumber != s.specID {
+		// The files belong to another cluster. Its CA is removed last, because it identifies the
+		// rest.
+		return s.remove(MemberKeysFile, AgentCAKeyFile, LeafFile, LeafKeyFile, AgentCAFile)
 	}
-	if t.keys, err = ReadMemberKeys(t.dir); err != nil {
+	if s.keys, err = ReadMemberKeys(s.dir); err != nil {
 		return err
 	}
-	key, _ := os.ReadFile(t.path(AgentCAKeyFile)) // a worker has none
-	if root, key = t.keys.Over(root, key); key != nil {
-		if t.ca, err = identity.ParseAuthority(root, key); err != nil {
-			return fmt.Errorf("reading the agent CA in %s: %w (remove %s; another control plane signs meanwhile)", t.dir, err, AgentCAKeyFile)
+	key, _ := os.ReadFile(s.path(AgentCAKeyFile)) // a worker has none
+	if root, key = s.keys.Over(root, key); key != nil {
+		if s.ca, err = identity.ParseAuthority(root, key); err != nil {
+			return fmt.Errorf("reading the agent CA in %s: %w (remove %s; another control plane signs meanwhile)", s.dir, err, AgentCAKeyFile)
 		}
 	}
-	return t.loadLeaf(root)
+	return s.loadLeaf(root)
 }
 
-// readAgentCA reads the certificate of the agent CA, nil before this server has enrolled.
-func (t *Store) readAgentCA() ([]byte, *x509.Certificate, error) {
-	root, err := os.ReadFile(t.path(AgentCAFile))
+// readAgentCA reads the agent CA certificate. It returns nil before this server has enrolled.
+func (s *Store) readAgentCA() ([]byte, *x509.Certificate, error) {
+	root, err := os.ReadFile(s.path(AgentCAFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, nil
 	}
@@ -125,61 +125,61 @@ func (t *Store) readAgentCA() ([]byte, *x509.Certificate, error) {
 	}
 	ca, err := identity.ParseCertificate(root)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading the agent CA in %s: %w (remove %s to enrol again)", t.dir, err, AgentCAFile)
+		return nil, nil, fmt.Errorf("reading the agent CA in %s: %w (remove %s to enrol again)", s.dir, err, AgentCAFile)
 	}
 	return root, ca, nil
 }
 
-func (t *Store) loadLeaf(root []byte) error {
-	leaf, err := os.ReadFile(t.path(LeafFile))
+func (s *Store) loadLeaf(root []byte) error {
+	leaf, err := os.ReadFile(s.path(LeafFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("reading the agent's certificate: %w", err)
 	}
-	key, err := os.ReadFile(t.path(LeafKeyFile))
+	key, err := os.ReadFile(s.path(LeafKeyFile))
 	if err != nil {
 		return fmt.Errorf("reading the agent's key: %w (remove %s to enrol again)", err, LeafFile)
 	}
 	ring, err := identity.ParseKeyring(root, leaf, key)
-	if err != nil && t.keys.State.CA > 0 {
-		return nil // of a CA that was replaced: it enrols again
+	if err != nil && s.keys.State.CA > 0 {
+		return nil // issued by a CA that was rotated out: the server enrols again
 	}
 	if err != nil {
-		return fmt.Errorf("reading the agent's certificate in %s: %w (remove %s to enrol again)", t.dir, err, LeafFile)
+		return fmt.Errorf("reading the agent's certificate in %s: %w (remove %s to enrol again)", s.dir, err, LeafFile)
 	}
-	if ring.Inst() != t.self.Inst {
-		// Of another life of this disk, or of the disk that this one was copied
-		// from: that server may still run, with this key.
-		return t.remove(LeafKeyFile, LeafFile)
+	if ring.Inst() != s.self.Inst {
+		// The certificate belongs to a previous instance on this disk, or to the server that this
+		// disk was copied from, which may still be using the key.
+		return s.remove(LeafKeyFile, LeafFile)
 	}
-	t.agents = ring
+	s.agents = ring
 	return nil
 }
 
-// remove deletes files in that order.
-func (t *Store) remove(names ...string) error {
+// remove deletes files in the given order.
+func (s *Store) remove(names ...string) error {
 	for _, name := range names {
-		if err := os.Remove(t.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(s.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("removing keys of a former life: %w", err)
 		}
 	}
 	return nil
 }
 
-func (t *Store) path(name string) string { return filepath.Join(t.dir, name) }
+func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
-func (t *Store) write(name string, data []byte) error {
-	return durable.WriteFile(t.path(name), data, 0o600)
+func (s *Store) write(name string, data []byte) error {
+	return durable.WriteFile(s.path(name), data, 0o600)
 }
 
-// KeyOf returns the hash of a request's key, which must have signed it.
-func (t *Store) KeyOf(csr []byte) (string, error) { return identity.RequestKey(csr) }
+// KeyOf verifies the signature of a CSR and returns the hash of its key.
+func (s *Store) KeyOf(csr []byte) (string, error) { return identity.RequestKey(csr) }
 
-// Sign issues a leaf for a caller at the address it called from.
-func (t *Store) Sign(from agent.Caller, csr []byte) (agent.Enrolment, error) {
-	ca := t.authority()
+// Sign issues a leaf certificate for the caller's source address.
+func (s *Store) Sign(from agent.Caller, csr []byte) (agent.Enrolment, error) {
+	ca := s.authority()
 	if ca == nil {
 		return agent.Enrolment{}, fmt.Errorf("this server does not hold the agent CA: %w", agent.ErrNotReady)
 	}
@@ -191,18 +191,18 @@ func (t *Store) Sign(from agent.Caller, csr []byte) (agent.Enrolment, error) {
 	if err != nil {
 		return agent.Enrolment{}, err
 	}
-	if keys := t.MemberKeys(); keys.State.CA > 0 {
+	if keys := s.MemberKeys(); keys.State.CA > 0 {
 		return agent.Enrolment{Leaf: leaf, CA: slices.Concat(keys.Lineage...), Keys: keys.State}, nil
 	}
 	return agent.Enrolment{Leaf: leaf, CA: ca.CertPEM()}, nil
 }
 
-// CSR asks for a certificate for this instance's key, which is made once.
-func (t *Store) CSR() ([]byte, error) {
-	key, err := os.ReadFile(t.path(LeafKeyFile))
+// CSR returns a certificate request for this instance's key, which is generated once.
+func (s *Store) CSR() ([]byte, error) {
+	key, err := os.ReadFile(s.path(LeafKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		if key, err = identity.NewKey(); err == nil {
-			err = t.write(LeafKeyFile, key)
+			err = s.write(LeafKeyFile, key)
 		}
 	}
 	if err != nil {
@@ -211,8 +211,8 @@ func (t *Store) CSR() ([]byte, error) {
 	return identity.Request(key)
 }
 
-// Install stores the leaf, if its CA is the pinned one, and uses it from then on.
-func (t *Store) Install(e agent.Enrolment, pinned string) error {
+// Install stores the leaf certificate and starts using it, if its CA matches the pinned hash.
+func (s *Store) Install(e agent.Enrolment, pinned string) error {
 	ca, err := identity.ParseCertificate(e.CA)
 	if err != nil {
 		return err
@@ -220,13 +220,13 @@ func (t *Store) Install(e agent.Enrolment, pinned string) error {
 	if got := identity.Hash(ca); got != pinned {
 		return fmt.Errorf("the agent CA offered has the hash %s, the decree pins %s: another cluster answered", got, pinned)
 	}
-	key, err := os.ReadFile(t.path(LeafKeyFile))
+	key, err := os.ReadFile(s.path(LeafKeyFile))
 	if err != nil {
 		return fmt.Errorf("reading this server's key: %w", err)
 	}
-	t.changing.Lock()
-	defer t.changing.Unlock()
-	keys, err := t.follow(e, pinned)
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	keys, err := s.follow(e, pinned)
 	if err != nil {
 		return err
 	}
@@ -235,53 +235,53 @@ func (t *Store) Install(e agent.Enrolment, pinned string) error {
 	if _, err := identity.ParseKeyring(roots, e.Leaf, key); err != nil {
 		return err
 	}
-	if err := t.write(AgentCAFile, first); err != nil {
+	if err := s.write(AgentCAFile, first); err != nil {
 		return err
 	}
-	if keys.State != t.MemberKeys().State {
-		if err := t.store(keys); err != nil {
+	if keys.State != s.MemberKeys().State {
+		if err := s.store(keys); err != nil {
 			return err
 		}
 	}
-	if err := t.write(LeafFile, e.Leaf); err != nil {
+	if err := s.write(LeafFile, e.Leaf); err != nil {
 		return err
 	}
-	return t.reload()
+	return s.reload()
 }
 
-// Enrolled says whether this server has a leaf of the agent CA.
-func (t *Store) Enrolled() bool { return t.ring() != nil }
+// Enrolled reports whether this server has a certificate from the agent CA.
+func (s *Store) Enrolled() bool { return s.ring() != nil }
 
-func (t *Store) ring() *identity.Keyring {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.agents
+func (s *Store) ring() *identity.Keyring {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.agents
 }
 
-// Receiver returns the key that others seal to; it lives in memory only.
-func (t *Store) Receiver() ([]byte, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.seal == nil {
+// Receiver returns the public key that other servers pass to Seal. The key is never stored.
+func (s *Store) Receiver() ([]byte, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.seal == nil {
 		key, err := identity.NewSealKey()
 		if err != nil {
 			return nil, err
 		}
-		t.seal = key
+		s.seal = key
 	}
-	return t.seal.Public(), nil
+	return s.seal.Public(), nil
 }
 
 // Seal encrypts to a receiver.
-func (t *Store) Seal(public, plaintext []byte) ([]byte, error) {
+func (s *Store) Seal(public, plaintext []byte) ([]byte, error) {
 	return identity.Seal(public, sealInfo, plaintext)
 }
 
-// Open opens what was sealed to Receiver.
-func (t *Store) Open(sealed []byte) ([]byte, error) {
-	t.mu.Lock()
-	key := t.seal
-	t.mu.Unlock()
+// Open decrypts data that was sealed to Receiver.
+func (s *Store) Open(sealed []byte) ([]byte, error) {
+	s.mu.Lock()
+	key := s.seal
+	s.mu.Unlock()
 	if key == nil {
 		return nil, errors.New("nothing was asked for")
 	}

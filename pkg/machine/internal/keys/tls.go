@@ -11,7 +11,8 @@ import (
 	"github.com/mustermetal/muster/pkg/rpc"
 )
 
-// Derive are the keys of the secret, and of the other one while it changes.
+// Derive returns the keys derived from the cluster secret, followed during a secret rotation by
+// those from the other accepted secret.
 func Derive(c cluster.Cluster) ([]identity.Keys, error) {
 	own, err := identity.Derive(c.Secret, c.Spec.ID)
 	if err != nil || c.AcceptSecret == "" {
@@ -21,8 +22,8 @@ func Derive(c cluster.Cluster) ([]identity.Keys, error) {
 	return []identity.Keys{own, other}, err
 }
 
-// EnrolmentRing is a certificate by one secret, for the port where all of those of
-// the roots are believed.
+// EnrolmentRing returns a keyring for the enrolment port. Its certificate is issued under keys,
+// and it trusts certificates issued under any of roots.
 func EnrolmentRing(keys identity.Keys, roots []identity.Keys, self identity.Subject) (*identity.Keyring, error) {
 	ca, err := identity.EnrolmentAuthority(keys)
 	if err != nil {
@@ -32,26 +33,27 @@ func EnrolmentRing(keys identity.Keys, roots []identity.Keys, self identity.Subj
 	if err != nil {
 		return nil, err
 	}
-	var believed []*x509.Certificate
+	var trusted []*x509.Certificate
 	for _, r := range roots {
 		root, err := identity.EnrolmentAuthority(r)
 		if err != nil {
 			return nil, err
 		}
-		believed = append(believed, root.Certificate())
+		trusted = append(trusted, root.Certificate())
 	}
-	return identity.NewKeyring(leaf, believed...)
+	return identity.NewKeyring(leaf, trusted...)
 }
 
 // Enrolment returns the keyring for the enrolment port.
-func (t *Store) Enrolment() *identity.Keyring { return t.enrolment }
+func (s *Store) Enrolment() *identity.Keyring { return s.enrolment }
 
-// AgentServerConfig is the agent port's TLS: it refuses until this server enrolled.
-func (t *Store) AgentServerConfig() *tls.Config {
+// AgentServerConfig is the agent port's TLS configuration. It rejects connections until this
+// server has enrolled.
+func (s *Store) AgentServerConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-			ring := t.ring()
+			ring := s.ring()
 			if ring == nil {
 				return nil, errors.New("not enrolled yet")
 			}
@@ -60,16 +62,16 @@ func (t *Store) AgentServerConfig() *tls.Config {
 	}
 }
 
-// AgentClientConfig is the TLS of a call to the agent port.
-func (t *Store) AgentClientConfig(inst string) *tls.Config {
-	if ring := t.ring(); ring != nil {
+// AgentClientConfig is the TLS configuration for calls to an instance's agent port.
+func (s *Store) AgentClientConfig(inst string) *tls.Config {
+	if ring := s.ring(); ring != nil {
 		return ring.ClientConfig(inst)
 	}
-	// Trusts nobody: the call fails with a sentence of TLS.
+	// With no trusted roots the call fails with a TLS error.
 	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: x509.NewCertPool(), ServerName: identity.ServerName}
 }
 
-// Identify reads the caller of a verified connection.
+// Identify returns the caller of a verified connection.
 func Identify(cs tls.ConnectionState) (agent.Caller, error) {
 	inst, hw, err := identity.PeerOf(cs)
 	if err != nil {
@@ -78,16 +80,16 @@ func Identify(cs tls.ConnectionState) (agent.Caller, error) {
 	return agent.Caller{Inst: inst, HW: hw, Key: identity.Hash(cs.PeerCertificates[0])}, nil
 }
 
-// InstanceOf reads the instance of a verified connection.
+// InstanceOf returns the peer instance of a verified connection.
 func InstanceOf(cs tls.ConnectionState) (string, error) {
 	inst, _, err := identity.PeerOf(cs)
 	return inst, err
 }
 
-// RequireCurrentCA refuses a caller whose connection has outlived the CA of its certificate.
-func (t *Store) RequireCurrentCA(identify rpc.Identify) rpc.Identify {
+// RequireCurrentCA rejects a caller whose CA was rotated out after it connected.
+func (s *Store) RequireCurrentCA(identify rpc.Identify) rpc.Identify {
 	return func(cs tls.ConnectionState) (agent.Caller, error) {
-		if ring := t.ring(); ring == nil || !ring.Believes(cs) {
+		if ring := s.ring(); ring == nil || !ring.Believes(cs) {
 			return agent.Caller{}, errors.New("the caller's certificate is of an agent CA that was replaced")
 		}
 		return identify(cs)

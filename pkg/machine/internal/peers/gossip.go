@@ -16,9 +16,9 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Group is gossip as the flow sees it. An own instance that answers at another
-// address too is among the peers, for the fence to judge; gossip itself keeps one
-// address for each.
+// Group implements bootstrap.Gossip. If this server's instance also responds at another address,
+// that address is listed as a peer so that the fence can act on it; pkg/gossip keeps only one
+// address per instance.
 type Group struct {
 	inst    string
 	address netip.Addr
@@ -28,10 +28,10 @@ type Group struct {
 	changes chan struct{}
 	members func() []member.Record
 
-	mu     sync.Mutex
-	twin   netip.Addr
-	roster []member.Record
-	read   time.Time // when roster was
+	mu        sync.Mutex
+	duplicate netip.Addr
+	roster    []member.Record
+	loaded    time.Time // when roster was loaded
 }
 
 // Deps is what a Group needs.
@@ -41,74 +41,75 @@ type Deps struct {
 	// Keys encrypt gossip: the first is used, and all are accepted. JoinKeys only allow a join request.
 	Keys, JoinKeys [][]byte
 	Members        func() []member.Record // as stored on this disk
-	Settled        func() bool            // whether this server can stop searching intensively
+	Settled        func() bool            // whether the cluster has formed, so that discovery may slow down
 	Log            *slog.Logger
 }
 
 // New opens the gossip port and prepares discovery. Run starts both.
 func New(ctx context.Context, d Deps) (*Group, error) {
 	spec, self, at := d.Cluster.Spec, d.Self, d.Self.Node.Private
-	r := newGroup(self.Inst, at, d.Log)
-	r.members = d.Members
+	g := newGroup(self.Inst, at, d.Log)
+	g.members = d.Members
 	var err error
-	r.group, err = gossip.Join(ctx, gossip.Config{
+	g.group, err = gossip.Join(ctx, gossip.Config{
 		Inst: self.Inst, HW: self.HW, Address: at, Port: spec.Ports.Gossip,
-		Label: spec.ID[:16], Key: d.Keys[0], Accept: d.Keys[1:], Knock: d.JoinKeys, Member: r.member, Switch: gossip.SwitchTag(self.Device.Switch),
+		Label: spec.ID[:16], Key: d.Keys[0], Accept: d.Keys[1:], Knock: d.JoinKeys, Member: g.member, Switch: gossip.SwitchTag(self.Device.Switch),
 		Flags:  gossipFlags(bootstrap.Flags{Eligible: self.Eligible, Joining: spec.Join.CA != ""}),
-		Logger: d.Log, Settled: d.Settled, Conflict: r.conflict,
+		Logger: d.Log, Settled: d.Settled, Conflict: g.conflict,
 	})
 	if err != nil {
 		return nil, err
 	}
-	r.search = discovery.New(self.Inst, at, waysOf(d.Cluster, self, r, d.Settled), r, d.Settled, d.Log)
-	return r, nil
+	g.search = discovery.New(self.Inst, at, discoveryMethods(d.Cluster, self, g, d.Settled), g, d.Settled, d.Log)
+	return g, nil
 }
 
 func newGroup(inst string, address netip.Addr, log *slog.Logger) *Group {
 	return &Group{inst: inst, address: address, log: log, changes: make(chan struct{}, 1)}
 }
 
-// conflict hears of every instance that gossip sees at two addresses. Only the
-// two that are meant stop voting: else one copied disk would stop everybody.
-func (r *Group) conflict(c gossip.Conflict) {
-	r.log.Warn("one instance answers at two addresses: a disk was copied, or a server came back at another address",
+// conflict is called for every instance that gossip sees at two addresses. Only those two servers
+// stop voting; otherwise one copied disk would block the whole cluster.
+func (g *Group) conflict(c gossip.Conflict) {
+	g.log.Warn("one instance answers at two addresses: a disk was copied, or a server came back at another address",
 		"inst", c.Inst, "address", c.Addresses[0], "other", c.Addresses[1])
-	if c.Inst != r.inst {
+	if c.Inst != g.inst {
 		return
 	}
 	for _, a := range c.Addresses {
-		if a != r.address {
-			r.mu.Lock()
-			r.twin = a
-			r.mu.Unlock()
+		if a != g.address {
+			g.mu.Lock()
+			g.duplicate = a
+			g.mu.Unlock()
 		}
 	}
-	r.nudge()
+	g.notify()
 }
 
-// copyAt is where the copy of this server's disk was seen. That it is out of sight
-// says nothing: it may run behind a cut. It is no more when another instance answers
-// at its address, which is what becomes of it when its state was removed.
-func (r *Group) copyAt(peers []gossip.Peer) netip.Addr {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+// copyAt returns the address at which a copy of this server's disk was seen. An unreachable copy
+// still counts, because it may be running behind a network partition. It is forgotten once another
+// instance responds at that address, which happens after its state is removed.
+func (g *Group) copyAt(peers []gossip.Peer) netip.Addr {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for _, p := range peers {
-		if p.Inst != r.inst && p.Address == r.twin {
-			r.log.Info("the copy of this server's disk is no more: another instance answers at its address, so this one votes again", "address", r.twin, "inst", p.Inst)
-			r.twin = netip.Addr{}
+		if p.Inst != g.inst && p.Address == g.duplicate {
+			g.log.Info("the copy of this server's disk is no more: another instance answers at its address, so this one votes again", "address", g.duplicate, "inst", p.Inst)
+			g.duplicate = netip.Addr{}
 		}
 	}
-	return r.twin
+	return g.duplicate
 }
 
-// member is an instance as this disk lists it. Any stranger's packet may ask.
-func (r *Group) member(inst string) (gossip.Peer, bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if time.Since(r.read) > 5*time.Second {
-		r.roster, r.read = r.members(), time.Now()
+// member looks up an instance in the stored member list. The list is cached, because any
+// unauthenticated packet can trigger a lookup.
+func (g *Group) member(inst string) (gossip.Peer, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.loaded) > 5*time.Second {
+		g.roster, g.loaded = g.members(), time.Now()
 	}
-	for _, m := range r.roster {
+	for _, m := range g.roster {
 		if m.Inst == inst && !m.Removed {
 			flags := bootstrap.Flags{Decided: true, Sealed: true, ControlPlane: m.Role == member.ControlPlane, Joining: m.Extra}
 			return gossip.Peer{Inst: inst, HW: m.HW, Address: m.Address, Flags: gossipFlags(flags)}, true
@@ -117,58 +118,59 @@ func (r *Group) member(inst string) (gossip.Peer, bool) {
 	return gossip.Peer{}, false
 }
 
-// nudge leaves one change to be read.
-func (r *Group) nudge() {
+// notify signals a change without blocking.
+func (g *Group) notify() {
 	select {
-	case r.changes <- struct{}{}:
-	default: // one is there
+	case g.changes <- struct{}{}:
+	default: // a signal is already pending
 	}
 }
 
-// forward joins the group's changes with those of conflict.
-func (r *Group) forward(ctx context.Context) error {
+// forward merges the gossip group's changes with those from conflict.
+func (g *Group) forward(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.group.Changes():
-			r.nudge()
+		case <-g.group.Changes():
+			g.notify()
 		}
 	}
 }
 
-// Run looks for peers and tells of changes until ctx ends.
-func (r *Group) Run(ctx context.Context) error {
+// Run searches for peers and signals changes until ctx is done.
+func (g *Group) Run(ctx context.Context) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error {
-		err := r.group.Run(ctx, r.search.Seeds, r.search.News())
+		err := g.group.Run(ctx, g.search.Seeds, g.search.News())
 		if ctx.Err() != nil {
 			return nil
 		}
 		return err
 	})
-	work.Go(func() error { return r.forward(ctx) })
-	work.Go(func() error { return r.search.Run(ctx) })
+	work.Go(func() error { return g.forward(ctx) })
+	work.Go(func() error { return g.search.Run(ctx) })
 	return work.Wait()
 }
 
-// Ask and InSight are what discovery needs of gossip.
-func (r *Group) Ask(at netip.Addr) bool { return r.group.Ask(at) }
+// Ask implements discovery.Gossip.
+func (g *Group) Ask(at netip.Addr) bool { return g.group.Ask(at) }
 
-// InSight are the servers that gossip sees.
-func (r *Group) InSight() map[string]netip.Addr {
+// InSight returns the reachable servers, by instance.
+func (g *Group) InSight() map[string]netip.Addr {
 	out := map[string]netip.Addr{}
-	for _, p := range r.group.Peers() {
+	for _, p := range g.group.Peers() {
 		out[p.Inst] = p.Address
 	}
 	return out
 }
 
-func (r *Group) Peers() []bootstrap.Peer {
-	peers := r.group.Peers()
+// Peers returns the reachable servers, and any copy of this server's disk.
+func (g *Group) Peers() []bootstrap.Peer {
+	peers := g.group.Peers()
 	var out []bootstrap.Peer
-	if twin := r.copyAt(peers); twin.IsValid() {
-		out = append(out, bootstrap.Peer{Inst: r.inst, Address: twin})
+	if twin := g.copyAt(peers); twin.IsValid() {
+		out = append(out, bootstrap.Peer{Inst: g.inst, Address: twin})
 	}
 	for _, p := range peers {
 		out = append(out, bootstrap.Peer{Inst: p.Inst, HW: p.HW, Address: p.Address, Switch: p.Switch, Flags: bootstrap.Flags{
@@ -180,9 +182,11 @@ func (r *Group) Peers() []bootstrap.Peer {
 	return out
 }
 
-func (r *Group) Changes() <-chan struct{} { return r.changes }
+// Changes signals when the result of Peers may have changed.
+func (g *Group) Changes() <-chan struct{} { return g.changes }
 
-func (r *Group) SetFlags(f bootstrap.Flags) { r.group.SetFlags(gossipFlags(f)) }
+// SetFlags sets the flags that this server gossips.
+func (g *Group) SetFlags(f bootstrap.Flags) { g.group.SetFlags(gossipFlags(f)) }
 
 func gossipFlags(f bootstrap.Flags) gossip.Flags {
 	var out gossip.Flags
@@ -197,7 +201,7 @@ func gossipFlags(f bootstrap.Flags) gossip.Flags {
 }
 
 // SetKeys replaces Deps.Keys and Deps.JoinKeys.
-func (r *Group) SetKeys(keys, joinKeys [][]byte) error { return r.group.SetKeys(keys, joinKeys) }
+func (g *Group) SetKeys(keys, joinKeys [][]byte) error { return g.group.SetKeys(keys, joinKeys) }
 
 // Search returns the discovery that finds addresses for gossip.
-func (r *Group) Search() *discovery.Search { return r.search }
+func (g *Group) Search() *discovery.Search { return g.search }

@@ -13,39 +13,40 @@ import (
 	"github.com/mustermetal/muster/pkg/discovery"
 )
 
-// waysOf opens each element of spec.discovery. All lists of addresses are one way.
-func waysOf(c cluster.Cluster, self bootstrap.Self, seen discovery.Gossip, settled func() bool) []discovery.Way {
+// discoveryMethods returns one method per element of spec.discovery. All static lists are merged
+// into one.
+func discoveryMethods(c cluster.Cluster, self bootstrap.Self, seen discovery.Gossip, settled func() bool) []discovery.Way {
 	at := self.Node.Private
 	spec := c.Spec
 	internal := slices.Concat(spec.Kubernetes.ServiceSubnets, spec.Kubernetes.PodSubnets)
 	var listed discovery.Static
-	var ways []discovery.Way
+	var methods []discovery.Way
 	for _, d := range spec.Discovery {
 		switch {
 		case len(d.Static) > 0:
 			listed = append(listed, d.Static...)
 		case d.Subnet != "":
-			ways = append(ways, discovery.Subnet{Range: d.Subnet, Self: at, Device: self.Device, OnLink: linkPrefixes, Gossip: seen, Settled: settled})
+			methods = append(methods, discovery.Subnet{Range: d.Subnet, Self: at, Device: self.Device, OnLink: linkPrefixes, Gossip: seen, Settled: settled})
 		case d.DNS != "":
-			ways = append(ways, discovery.DNS{Host: d.DNS, Self: at, Resolver: net.DefaultResolver})
+			methods = append(methods, discovery.DNS{Host: d.DNS, Self: at, Resolver: net.DefaultResolver})
 		case d.Multicast:
-			ways = append(ways, discovery.Multicast{Self: at, Label: spec.ID[:16], Inst: self.Inst, Port: spec.Ports.Gossip})
+			methods = append(methods, discovery.Multicast{Self: at, Label: spec.ID[:16], Inst: self.Inst, Port: spec.Ports.Gossip})
 		case d.PacketAPI != (cluster.PacketAPI{}):
-			ways = append(ways, discovery.PacketAPI{API: d.PacketAPI, Token: c.APIToken, Self: at, Client: &http.Client{Timeout: apiPatience}})
+			methods = append(methods, discovery.PacketAPI{API: d.PacketAPI, Token: c.APIToken, Self: at, Client: &http.Client{Timeout: apiTimeout}})
 		case d.EIP:
-			ways = append(ways, discovery.Endpoint{Address: spec.Kubernetes.Endpoint.Address, Self: at, Internal: internal})
+			methods = append(methods, discovery.Endpoint{Address: spec.Kubernetes.Endpoint.Address, Self: at, Internal: internal})
 		}
 	}
 	if len(listed) > 0 {
-		ways = slices.Insert(ways, 0, discovery.Way(listed))
+		methods = slices.Insert(methods, 0, discovery.Way(listed))
 	}
-	return ways
+	return methods
 }
 
-// apiPatience bounds one page of the list of devices.
-const apiPatience = 10 * time.Second
+// apiTimeout bounds the request for one page of the device list.
+const apiTimeout = 10 * time.Second
 
-// linkPrefixes are the addresses of this server's links with their lengths.
+// linkPrefixes returns this server's interface addresses with their prefix lengths.
 func linkPrefixes() ([]netip.Prefix, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

@@ -20,7 +20,7 @@ func TestWays(t *testing.T) {
 		{Subnet: "private"}, {Static: []netip.Addr{at("10.0.0.1")}}, {DNS: "k8s.example.net"}, {Multicast: true},
 		{PacketAPI: cluster.PacketAPI{URL: "https://api.example.net", Project: "p1"}}, {EIP: true}, {Static: []netip.Addr{at("10.0.0.2")}},
 	}
-	ways := waysOf(c, bootstrap.Self{Inst: id("1"), Node: plan.Node{Private: at("10.0.0.3")}}, nil, nil)
+	ways := discoveryMethods(c, bootstrap.Self{Inst: id("1"), Node: plan.Node{Private: at("10.0.0.3")}}, nil, nil)
 	var names []string
 	for _, w := range ways {
 		names = append(names, w.Name())

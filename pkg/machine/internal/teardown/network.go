@@ -24,17 +24,17 @@ import (
 	"github.com/mustermetal/muster/pkg/systemd"
 )
 
-// NetworkReset takes muster's addresses, routes and firewall off this server.
+// NetworkReset removes muster's addresses, routes and firewall from this server.
 type NetworkReset struct {
 	State   string // the file that lists our IPv6 addresses
 	Speaker string // the speaker's socket
-	KubeVIP string // the manifest of its pod
-	// The hands that end what announces and guards; tests have their own.
+	KubeVIP string // kube-vip's static pod manifest
+	// Dependencies that stop the speakers and manage the firewall; tests replace them.
 	StopSpeaker, EndKubeVIP func(ctx context.Context) error
-	Guarded, Unguard        func(ctx context.Context) (bool, error) // whether there is a firewall; remove it
+	Guarded, Unguard        func(ctx context.Context) (bool, error) // report whether the firewall exists; remove it
 }
 
-// NewNetworkReset is that of a server.
+// NewNetworkReset returns the NetworkReset for this server.
 func NewNetworkReset() NetworkReset {
 	return NetworkReset{
 		State: layout.NetworkState, Speaker: layout.AnnounceSock, KubeVIP: layout.KubeVIP,
@@ -42,23 +42,23 @@ func NewNetworkReset() NetworkReset {
 	}
 }
 
-// NetworkRemains are what there is of muster's in the network of this server.
+// NetworkRemains is the network configuration that muster has left on this server.
 type NetworkRemains struct {
-	Foreign string // the manifest of a kube-vip that is not muster's
+	Foreign string // a kube-vip manifest that muster did not write
 
-	reset                    NetworkReset
-	reconciler               *network.Reconciler
-	speaks, kubeVIP, guarded bool
-	changes                  []network.Change // that undo addresses and routes
-	left                     netip.Prefix     // kube-vip put it on lo, and would leave it there
+	reset                                NetworkReset
+	reconciler                           *network.Reconciler
+	speakerRunning, kubeVIP, hasFirewall bool
+	changes                              []network.Change // to remove addresses and routes
+	kubeVIPAddress                       netip.Prefix     // added to lo by kube-vip, which does not remove it
 }
 
-// Lines say what Remove would do.
-func (r NetworkRemains) Lines() []string { return slices.Concat(r.withdrawn(), r.cleared()) }
+// Lines describes what Remove would do, one action per line.
+func (r NetworkRemains) Lines() []string { return slices.Concat(r.withdrawLines(), r.clearLines()) }
 
-func (r NetworkRemains) withdrawn() []string {
+func (r NetworkRemains) withdrawLines() []string {
 	var out []string
-	if r.speaks {
+	if r.speakerRunning {
 		out = append(out, fmt.Sprintf("stop %s, which withdraws what it announces", layout.UnitAnnounce))
 	}
 	if r.kubeVIP {
@@ -67,25 +67,25 @@ func (r NetworkRemains) withdrawn() []string {
 	return out
 }
 
-func (r NetworkRemains) cleared() []string {
+func (r NetworkRemains) clearLines() []string {
 	var out []string
 	for _, c := range r.changes {
 		out = append(out, c.String())
 	}
-	if r.left.IsValid() {
-		out = append(out, fmt.Sprintf("remove %s on lo, which kube-vip added", r.left))
+	if r.kubeVIPAddress.IsValid() {
+		out = append(out, fmt.Sprintf("remove %s on lo, which kube-vip added", r.kubeVIPAddress))
 	}
-	if r.guarded {
+	if r.hasFirewall {
 		out = append(out, fmt.Sprintf("remove the firewall, the table inet %s of nftables", firewall.Table))
 	}
 	return out
 }
 
-// Look finds what there is.
+// Look finds what there is to remove, and changes nothing.
 func (r NetworkReset) Look(ctx context.Context, log *slog.Logger) (NetworkRemains, error) {
 	reconciler := network.New(r.State, log)
 	reconciler.Reject(nil)
-	have := NetworkRemains{reset: r, reconciler: reconciler, speaks: ipc.Answers(ctx, r.Speaker)}
+	have := NetworkRemains{reset: r, reconciler: reconciler, speakerRunning: ipc.Answers(ctx, r.Speaker)}
 	var wanted plan.Network
 	manifest, err := os.ReadFile(r.KubeVIP)
 	switch {
@@ -106,18 +106,18 @@ func (r NetworkReset) Look(ctx context.Context, log *slog.Logger) (NetworkRemain
 	}
 	for _, a := range found.Addresses {
 		if !a.Ours {
-			have.left = a.Prefix
+			have.kubeVIPAddress = a.Prefix
 		}
 	}
 	if found, err = reconciler.Look(plan.Network{}); err != nil {
 		return have, err
 	}
 	have.changes = found.Changes
-	have.guarded, err = r.Guarded(ctx)
+	have.hasFirewall, err = r.Guarded(ctx)
 	return have, err
 }
 
-// Remove takes off what was found.
+// Remove withdraws the announced routes, then removes the configuration.
 func (r NetworkRemains) Remove(ctx context.Context) error {
 	if err := r.withdraw(ctx); err != nil {
 		return err
@@ -130,8 +130,8 @@ func (r NetworkRemains) clear(ctx context.Context) error {
 	if err := r.reconciler.Apply(ctx, plan.Network{}); err != nil {
 		return fmt.Errorf("removing addresses and routes: %w", err)
 	}
-	if r.left.IsValid() {
-		if err := r.reconciler.RemoveForeignAddress(r.left); err != nil {
+	if r.kubeVIPAddress.IsValid() {
+		if err := r.reconciler.RemoveForeignAddress(r.kubeVIPAddress); err != nil {
 			return fmt.Errorf("removing addresses and routes: %w", err)
 		}
 	}
@@ -139,12 +139,12 @@ func (r NetworkRemains) clear(ctx context.Context) error {
 	return err
 }
 
-// withdraw ends who announces and gives the routers the time to act on it.
+// withdraw stops the speakers and gives the routers time to converge.
 func (r NetworkRemains) withdraw(ctx context.Context) error {
-	if !r.speaks && !r.kubeVIP {
+	if !r.speakerRunning && !r.kubeVIP {
 		return nil
 	}
-	if r.speaks {
+	if r.speakerRunning {
 		if err := r.reset.StopSpeaker(ctx); err != nil {
 			return fmt.Errorf("nothing was removed, because the speaker did not stop: %w", err)
 		}
@@ -164,16 +164,16 @@ func (r NetworkRemains) withdraw(ctx context.Context) error {
 	}
 }
 
-// endKubeVIP takes the pod away that muster laid, and waits until it has ended.
+// endKubeVIP removes muster's kube-vip static pod and waits until it has stopped.
 func endKubeVIP(ctx context.Context) error {
 	return (&kubeadm.Kubeadm{Root: "/"}).EndKubeVIP(ctx)
 }
 
-// stopAnnounce stops the speaker's unit; one that was started by hand is not ours
-// to end.
+// stopAnnounce stops the speaker's unit. A speaker that was started manually is reported, not
+// stopped.
 func stopAnnounce(ctx context.Context) error {
-	const patience = 30 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	units, err := systemd.Open(ctx, layout.UnitDir, durable.WriteFile)
 	if err != nil {

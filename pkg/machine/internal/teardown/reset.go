@@ -22,20 +22,20 @@ import (
 	"github.com/mustermetal/muster/pkg/systemd"
 )
 
-// ResetUnits is what a reset needs of systemd.
+// ResetUnits is what a reset needs from systemd.
 type ResetUnits interface {
 	kubeadm.Units
 	Active(ctx context.Context, unit string) (bool, error)
 }
 
-// Reset brings this server back to before its first boot.
+// Reset returns this server to its state before the first boot.
 type Reset struct {
 	Root    string // "/"; another directory in tests
 	Units   ResetUnits
 	Network NetworkReset
 }
 
-// OpenReset is that of a server; done lets go of systemd.
+// OpenReset returns the Reset for this server. done closes the connection to systemd.
 func OpenReset(ctx context.Context) (r Reset, done func(), err error) {
 	units, err := systemd.Open(ctx, layout.UnitDir, durable.WriteFile)
 	if err != nil {
@@ -44,27 +44,27 @@ func OpenReset(ctx context.Context) (r Reset, done func(), err error) {
 	return Reset{Root: "/", Units: units, Network: NewNetworkReset()}, units.Close, nil
 }
 
-// Remains are what there is of a former life.
+// Remains is what a previous installation has left on this server.
 type Remains struct {
 	Network NetworkRemains
 
-	reset     Reset
-	active    []string // units
-	node      bool     // kubeadm has something to reset
-	full      []string // directories to empty: they may be mount points
-	files     []string // files and directories to remove, the vote last
-	elections bool
+	reset            Reset
+	active           []string // units
+	node             bool     // kubeadm has something to reset
+	nonEmpty         []string // directories to empty: they may be mount points
+	files            []string // files and directories to remove
+	hasElectionState bool
 }
 
-// Units in the order in which a reset stops them. The kubelet stays until
-// kubeadm, which asks the API server of this server, stops it.
+// The units in the order in which a reset stops them. The kubelet keeps running until kubeadm
+// stops it, because kubeadm needs the local API server.
 var (
 	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
 	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitDirectory, layout.UnitRoutes}
 )
 
-// Directories that a reset empties, and what it removes. The vote comes last: as
-// long as it is there the fence knows this server, and it is nobody new.
+// The directories that a reset empties, and the paths that it removes. The election state is
+// removed after these: while it exists, the fence does not treat this server as a new instance.
 var (
 	resetEmpties = []string{layout.Kubernetes, layout.KubeletData, layout.EtcdData}
 	resetRemoves = []string{
@@ -74,19 +74,19 @@ var (
 	}
 )
 
-// Look finds what there is.
+// Look finds what there is to remove, and changes nothing.
 func (r Reset) Look(ctx context.Context, log *slog.Logger) (Remains, error) {
 	network, err := r.Network.Look(ctx, log)
 	if err != nil {
 		return Remains{Network: network}, err
 	}
-	out, err := r.look(ctx)
+	out, err := r.findNode(ctx)
 	out.Network = network
 	return out, err
 }
 
-// look finds what there is beside the network.
-func (r Reset) look(ctx context.Context) (Remains, error) {
+// findNode finds everything except the network configuration.
+func (r Reset) findNode(ctx context.Context) (Remains, error) {
 	out := Remains{reset: r}
 	for _, unit := range slices.Concat(resetFirst, resetLast) {
 		active, err := r.Units.Active(ctx, unit)
@@ -107,10 +107,10 @@ func (r Reset) look(ctx context.Context) (Remains, error) {
 			return out, fmt.Errorf("looking for what a former life left: %w", err)
 		}
 		if len(entries) > 0 {
-			out.full = append(out.full, dir)
+			out.nonEmpty = append(out.nonEmpty, dir)
 		}
 	}
-	removes, err := r.removes()
+	removes, err := r.pathsToRemove()
 	if err != nil {
 		return out, err
 	}
@@ -119,14 +119,14 @@ func (r Reset) look(ctx context.Context) (Remains, error) {
 			out.files = append(out.files, path)
 		}
 	}
-	out.elections = r.exists(layout.Elect)
+	out.hasElectionState = r.exists(layout.Elect)
 	return out, nil
 }
 
-// removes are the files and directories to remove. Marks that this server made a
-// directory lie beside it, so that nothing else takes them away: a new instance with
-// the right to make one would be refused by them.
-func (r Reset) removes() ([]string, error) {
+// pathsToRemove returns the files and directories to remove. The markers that this server created
+// a directory are stored outside it, so that only a reset removes them. They would stop a new
+// instance from creating one.
+func (r Reset) pathsToRemove() ([]string, error) {
 	marks, err := filepath.Glob(r.path(layout.Directory + "-*.made"))
 	if err != nil {
 		return nil, fmt.Errorf("looking for what a former life left: %w", err)
@@ -143,15 +143,15 @@ func (r Reset) exists(path string) bool {
 	return err == nil
 }
 
-// Lines say what Remove would do.
+// Lines describes what Remove would do, one action per line.
 func (r Remains) Lines() []string {
-	return slices.Concat(r.unitLines(), r.Network.withdrawn(), r.nodeLines(), r.Network.cleared(), r.diskLines())
+	return slices.Concat(r.unitLines(), r.Network.withdrawLines(), r.nodeLines(), r.Network.clearLines(), r.diskLines())
 }
 
 func (r Remains) unitLines() []string {
 	var out []string
 	for _, unit := range r.active {
-		if unit != layout.UnitAnnounce { // it is among those of the network
+		if unit != layout.UnitAnnounce { // listed with the network changes
 			out = append(out, "stop "+unit)
 		}
 	}
@@ -167,29 +167,29 @@ func (r Remains) nodeLines() []string {
 
 func (r Remains) diskLines() []string {
 	var out []string
-	for _, dir := range r.full {
+	for _, dir := range r.nonEmpty {
 		out = append(out, "empty "+dir)
 	}
 	for _, path := range r.files {
 		out = append(out, "remove "+path)
 	}
-	if r.elections {
+	if r.hasElectionState {
 		out = append(out, "remove "+layout.Elect+", this server's vote and instance")
 	}
 	return out
 }
 
-// Remove takes away what was found. It is cut off anywhere and begun again.
+// Remove removes what Look found. It is safe to interrupt and run again.
 func (r Remains) Remove(ctx context.Context) error {
-	// The agent first: it would put everything back.
+	// Stop the agent first, or it would recreate everything.
 	if err := r.reset.stop(ctx, resetFirst); err != nil {
 		return err
 	}
 	if err := r.Network.withdraw(ctx); err != nil {
 		return err
 	}
-	// While the Elastic IP is still on lo: kubeadm asks the API server there which
-	// member of etcd it has to take out. Without an answer it leaves a dead one behind.
+	// Reset the node while the Elastic IP is still on lo: kubeadm asks the API server at that
+	// address which etcd member to remove, and otherwise leaves a dead member behind.
 	if err := r.resetNode(ctx); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (r Reset) stop(ctx context.Context, units []string) error {
 	return nil
 }
 
-// resetNode has kubeadm end the node.
+// resetNode runs kubeadm reset.
 func (r Remains) resetNode(ctx context.Context) error {
 	if !r.node {
 		return nil
@@ -216,7 +216,7 @@ func (r Remains) resetNode(ctx context.Context) error {
 	return (&kubeadm.Kubeadm{Units: r.reset.Units, Write: durable.WriteFile, Root: r.reset.Root}).Reset(ctx)
 }
 
-// ClearDisk removes what a former life left on the disk.
+// ClearDisk is the last step of a reset: it stops the remaining units and removes the files.
 func ClearDisk(ctx context.Context, r Reset) error {
 	if err := r.stop(ctx, resetLast); err != nil {
 		return err
@@ -226,7 +226,7 @@ func ClearDisk(ctx context.Context, r Reset) error {
 			return err
 		}
 	}
-	removes, err := r.removes()
+	removes, err := r.pathsToRemove()
 	if err != nil {
 		return err
 	}
@@ -259,7 +259,7 @@ func (r Reset) empty(dir string) error {
 
 func (r Reset) path(name string) string { return filepath.Join(r.Root, name) }
 
-// Life reads what this server's disk says of its part in the cluster.
+// Life reads this server's role and history in the cluster from its disk.
 func (r Reset) Life(c cluster.Cluster) (bootstrap.Life, error) {
 	traces := kubeadm.FindEvidence(r.Root, time.Now())
 	l := bootstrap.Life{Config: election.FromSpec(c.Spec), CAHash: traces.CAHash, Etcd: traces.EtcdData}

@@ -67,7 +67,7 @@ type nodeObject struct {
 }
 
 func (o nodeObject) node() Node {
-	n := Node{Name: o.Metadata.Name, Cordoned: o.Spec.Unschedulable, Version: o.Status.NodeInfo.KubeletVersion, Reason: "its kubelet has not reported yet"}
+	n := Node{Name: o.Metadata.Name, Cordoned: o.Spec.Unschedulable, Version: o.Status.NodeInfo.KubeletVersion, Reason: "the kubelet has not posted node status yet"}
 	_, n.ControlPlane = o.Metadata.Labels["node-role.kubernetes.io/control-plane"]
 	for _, c := range o.Status.Conditions {
 		if c.Type == "Ready" {
@@ -89,7 +89,7 @@ func (o nodeObject) node() Node {
 func (a *API) Nodes(ctx context.Context) ([]Node, error) {
 	objects, err := kubeapi.List[nodeObject](ctx, a.API, nodesPath)
 	if err != nil {
-		return nil, fmt.Errorf("listing the nodes: %w", err)
+		return nil, fmt.Errorf("listing nodes: %w", err)
 	}
 	nodes := make([]Node, 0, len(objects))
 	for _, o := range objects {
@@ -131,7 +131,7 @@ func (a *API) CreateBootstrapToken(ctx context.Context, node name.Node, ttl time
 		"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
 		"metadata": objectMeta{Name: tokenSecret + id, Namespace: "kube-system", Annotations: map[string]string{annotationNode: node.String()}},
 		"stringData": map[string]string{
-			"token-id": id, "token-secret": secret, "description": "muster: one join of " + node.String(),
+			"token-id": id, "token-secret": secret, "description": "muster: join token for " + node.String(),
 			"expiration":              time.Now().Add(ttl).UTC().Format(time.RFC3339),
 			"usage-bootstrap-signing": "true", "usage-bootstrap-authentication": "true",
 			"auth-extra-groups": joinGroup,
@@ -139,10 +139,10 @@ func (a *API) CreateBootstrapToken(ctx context.Context, node name.Node, ttl time
 	}
 	body, err := json.Marshal(object)
 	if err != nil {
-		return "", fmt.Errorf("making a bootstrap token: %w", err)
+		return "", fmt.Errorf("creating a bootstrap token: %w", err)
 	}
 	if err := a.Call(ctx, "POST", secretsPath, body, nil); err != nil {
-		return "", fmt.Errorf("making a bootstrap token: %w", err)
+		return "", fmt.Errorf("creating a bootstrap token: %w", err)
 	}
 	return token, nil
 }

@@ -317,7 +317,7 @@ func TestCreateBootstrapToken(t *testing.T) {
 	delete(got, "token-id")
 	delete(got, "token-secret")
 	want := map[string]string{
-		"description": "muster: one join of w1", "usage-bootstrap-signing": "true", "usage-bootstrap-authentication": "true",
+		"description": "muster: join token for w1", "usage-bootstrap-signing": "true", "usage-bootstrap-authentication": "true",
 		"auth-extra-groups": "system:bootstrappers:muster:join",
 	}
 	for _, right := range joinRights {

@@ -69,7 +69,7 @@ func (a *API) grantJoins(ctx context.Context) error {
 			err = a.Call(ctx, http.MethodPost, right.at, body, nil)
 		}
 		if err != nil && !kubeapi.HasCode(err, http.StatusConflict) {
-			return fmt.Errorf("letting servers that join use the role %s: %w", right.role, err)
+			return fmt.Errorf("binding role %s for joining servers: %w", right.role, err)
 		}
 	}
 	return nil
@@ -107,24 +107,24 @@ func (r signingRequest) token() string {
 func (r signingRequest) isFor(node name.Node) error {
 	block, _ := pem.Decode(r.Spec.Request)
 	if block == nil {
-		return errors.New("the request is no PEM")
+		return errors.New("the request is not PEM-encoded")
 	}
 	asked, err := x509.ParseCertificateRequest(block.Bytes)
 	if err != nil {
-		return fmt.Errorf("reading the request: %w", err)
+		return fmt.Errorf("parsing the request: %w", err)
 	}
 	subject := asked.Subject
 	switch {
 	case node.IsZero():
-		return errors.New("its token names no node")
+		return errors.New("the bootstrap token is not bound to a node")
 	case subject.CommonName != "system:node:"+node.String():
-		return fmt.Errorf("its token was made for node %s, and it asks for %q", node, subject.CommonName)
+		return fmt.Errorf("the bootstrap token is for node %s, but the request is for %q", node, subject.CommonName)
 	case !slices.Equal(subject.Organization, []string{"system:nodes"}) || len(asked.DNSNames)+len(asked.EmailAddresses)+len(asked.IPAddresses)+len(asked.URIs) > 0:
-		return errors.New("it asks for more than to be a node")
+		return errors.New("the request has SANs, or an organisation other than system:nodes")
 	case slices.ContainsFunc(r.Spec.Usages, func(u string) bool {
 		return !slices.Contains([]string{"key encipherment", "digital signature", "client auth"}, u)
 	}):
-		return fmt.Errorf("it asks for the usages %q", r.Spec.Usages)
+		return fmt.Errorf("key usages %q are not allowed", r.Spec.Usages)
 	}
 	return nil
 }
@@ -144,10 +144,10 @@ func (a *API) answer(ctx context.Context, r signingRequest) error {
 		return nil // it has expired, and whoever had it asks for another
 	}
 	if err != nil {
-		return fmt.Errorf("reading the token of the request %s: %w", r.Metadata.Name, err)
+		return fmt.Errorf("reading the bootstrap token for CSR %s: %w", r.Metadata.Name, err)
 	}
 	node, _ := name.ParseNode(secret.Metadata.Annotations[annotationNode]) // none matches nothing
-	condition := map[string]string{"type": "Approved", "status": "True", "reason": "MusterJoin", "message": "muster let " + node.String() + " join"}
+	condition := map[string]string{"type": "Approved", "status": "True", "reason": "MusterJoin", "message": "muster approved the join of node " + node.String()}
 	if err := r.isFor(node); err != nil {
 		condition["type"], condition["message"] = "Denied", "muster: "+err.Error()
 	}
@@ -160,7 +160,7 @@ func (a *API) answer(ctx context.Context, r signingRequest) error {
 	}
 	err = a.Call(ctx, http.MethodPatch, csrPath.Object(r.Metadata.Name).Object("approval"), body, nil)
 	if err != nil && !kubeapi.HasCode(err, http.StatusConflict) && !kubeapi.HasCode(err, http.StatusNotFound) {
-		return fmt.Errorf("answering the request %s of a kubelet: %w", r.Metadata.Name, err)
+		return fmt.Errorf("updating the approval of kubelet CSR %s: %w", r.Metadata.Name, err)
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (a *API) approveJoins(ctx context.Context) error {
 		return failed
 	}
 	if err != nil {
-		return fmt.Errorf("watching the requests of kubelets: %w", err)
+		return fmt.Errorf("watching kubelet CSRs: %w", err)
 	}
 	return nil
 }

@@ -98,17 +98,17 @@ func TestApproveJoins(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	})
 	api := client(t, mux)
-	if err := api.approveJoins(t.Context()); err == nil || !strings.Contains(err.Error(), "the request broken") {
+	if err := api.approveJoins(t.Context()); err == nil || !strings.Contains(err.Error(), "kubelet CSR broken") {
 		t.Errorf("%v, want the error of the one that could not be answered", err)
 	}
-	const more = "Denied True: muster: it asks for more than to be a node"
+	const more = "Denied True: muster: the request has SANs, or an organisation other than system:nodes"
 	want := map[string]string{
-		"right":         "Approved True: muster let w1 join",
-		"another-node":  `Denied True: muster: its token was made for node w1, and it asks for "system:node:cp1"`,
+		"right":         "Approved True: muster approved the join of node w1",
+		"another-node":  `Denied True: muster: the bootstrap token is for node w1, but the request is for "system:node:cp1"`,
 		"administrator": more, "api-server": more,
-		"serving":    `Denied True: muster: it asks for the usages ["server auth"]`,
-		"no-pem":     "Denied True: muster: the request is no PEM",
-		"for-nobody": "Denied True: muster: its token names no node",
+		"serving":    `Denied True: muster: key usages ["server auth"] are not allowed`,
+		"no-pem":     "Denied True: muster: the request is not PEM-encoded",
+		"for-nobody": "Denied True: muster: the bootstrap token is not bound to a node",
 	}
 	if diff := cmp.Diff(want, answers); diff != "" {
 		t.Errorf("answers (-want +got):\n%s", diff)

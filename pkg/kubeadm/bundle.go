@@ -46,7 +46,7 @@ func (a Authorities) Bundle() ([]byte, error) {
 // key belongs to its certificate. Errors hold nothing of the keys.
 func Unbundle(data []byte) (Authorities, error) {
 	if len(data) > bundleLimit {
-		return Authorities{}, fmt.Errorf("decoding the certificate authorities: %d bytes, expected at most %d", len(data), bundleLimit)
+		return Authorities{}, fmt.Errorf("decoding the certificate authorities: size of %d bytes exceeds the limit of %d", len(data), bundleLimit)
 	}
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
@@ -55,10 +55,10 @@ func Unbundle(data []byte) (Authorities, error) {
 		return Authorities{}, fmt.Errorf("decoding the certificate authorities: %w", err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return Authorities{}, fmt.Errorf("decoding the certificate authorities: something follows the document")
+		return Authorities{}, fmt.Errorf("decoding the certificate authorities: unexpected data after the JSON document")
 	}
 	if b.Version != bundleVersion {
-		return Authorities{}, fmt.Errorf("decoding the certificate authorities: version %d, this agent reads %d; upgrade the older of the two agents", b.Version, bundleVersion)
+		return Authorities{}, fmt.Errorf("decoding the certificate authorities: unsupported version %d (this agent supports %d); upgrade the older of the two agents", b.Version, bundleVersion)
 	}
 	files := map[string][]byte{}
 	for name, text := range b.Files {
@@ -70,7 +70,7 @@ func Unbundle(data []byte) (Authorities, error) {
 	}
 	for name := range b.Options {
 		if !slices.Contains(config.APIServerFileNames, name) {
-			return Authorities{}, fmt.Errorf("decoding the certificate authorities: another control plane has a file %q for its API server, which this agent does not know: upgrade it", name)
+			return Authorities{}, fmt.Errorf("decoding the certificate authorities: another control plane sent the unknown API server file %q; upgrade this agent", name)
 		}
 	}
 	a.options = b.Options

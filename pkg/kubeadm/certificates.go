@@ -115,7 +115,7 @@ func (c *Certificates) inKubeconfig(path string) (plan.Certificate, error) {
 		return plan.Certificate{Name: path}, fmt.Errorf("reading %s: %w", path, err)
 	}
 	if a.Client == nil {
-		return plan.Certificate{Name: path}, fmt.Errorf("%s holds no certificate", path)
+		return plan.Certificate{Name: path}, fmt.Errorf("no certificate found in %s", path)
 	}
 	cert, err := x509.ParseCertificate(a.Client.Certificate[0])
 	if err != nil {
@@ -151,7 +151,7 @@ func (c *Certificates) Renew(ctx context.Context, n plan.Node) error {
 	}
 	after, err := c.Dates()
 	if err != nil {
-		return errors.Join(fmt.Errorf("kubeadm renewed the certificates: %w", err), c.Recover(ctx))
+		return errors.Join(fmt.Errorf("reading the renewed certificates: %w", err), c.Recover(ctx))
 	}
 	if err := c.Flush(c.path(layout.Kubernetes)); err != nil {
 		return err
@@ -161,7 +161,7 @@ func (c *Certificates) Renew(ctx context.Context, n plan.Node) error {
 	}
 	was, is := plan.RenewalOf(before.Made, time.Now()).First, plan.RenewalOf(after.Made, time.Now()).First
 	if is.Name == was.Name && is.Until.Equal(was.Until) { // one that a fast clock made may have ended later
-		return fmt.Errorf("kubeadm succeeded, but the certificate in %s still ends at %s; journalctl -u kubeadm-certs shows what it did", is.Name, is.Until.Format(time.RFC3339))
+		return fmt.Errorf("kubeadm succeeded, but the certificate in %s still expires at %s; see journalctl -u kubeadm-certs", is.Name, is.Until.Format(time.RFC3339))
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func awaitAnother(ctx context.Context, containers Containers, name string, was t
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s was stopped to load what has changed, but the kubelet does not start it again: see journalctl -u kubelet", name)
+			return fmt.Errorf("%s was stopped to reload its configuration, but the kubelet has not restarted it; see journalctl -u kubelet", name)
 		case <-tick.C:
 		}
 	}
@@ -249,13 +249,13 @@ func (c *Certificates) keepFormer() error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("keeping the former certificates: %w", err)
+			return fmt.Errorf("backing up the certificates: %w", err)
 		}
 		f.Files[path] = data
 	}
 	data, err := json.Marshal(f)
 	if err != nil {
-		return fmt.Errorf("keeping the former certificates: %w", err)
+		return fmt.Errorf("backing up the certificates: %w", err)
 	}
 	return c.put(layout.FormerCerts, data, 0o600)
 }
@@ -274,10 +274,10 @@ func (c *Certificates) Recover(ctx context.Context) error {
 		err = json.Unmarshal(data, &f)
 	}
 	if err == nil && f.Version != formerVersion {
-		err = fmt.Errorf("it has version %d, this agent reads %d", f.Version, formerVersion)
+		err = fmt.Errorf("unsupported version %d (this agent supports %d)", f.Version, formerVersion)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the certificates from before a renewal in %s: %w", layout.FormerCerts, err)
+		return fmt.Errorf("reading the certificate backup %s: %w", layout.FormerCerts, err)
 	}
 	for path, content := range f.Files {
 		perm := fs.FileMode(0o600)
@@ -293,7 +293,7 @@ func (c *Certificates) Recover(ctx context.Context) error {
 
 func (c *Certificates) forgetFormer() error {
 	if err := os.Remove(c.path(layout.FormerCerts)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("removing the former certificates: %w", err)
+		return fmt.Errorf("removing the certificate backup: %w", err)
 	}
 	return nil
 }

@@ -174,7 +174,7 @@ func TestRenewalIsWholeOrNot(t *testing.T) {
 	}
 
 	n.renew = func(time.Duration) error { return nil } // as an external CA does
-	if err := c.Renew(t.Context(), self); err == nil || !strings.Contains(err.Error(), "still ends at") {
+	if err := c.Renew(t.Context(), self); err == nil || !strings.Contains(err.Error(), "still expires at") {
 		t.Errorf("nothing was renewed, and the error is %v", err)
 	}
 	n.renew = func(time.Duration) error { n.issue(a, 2*time.Hour); return nil }
@@ -254,7 +254,7 @@ func TestOutdatedComponents(t *testing.T) {
 	n.started = false
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	if err := c.Restart(ctx, outdated); err == nil || !strings.Contains(err.Error(), "the kubelet does not start it again") {
+	if err := c.Restart(ctx, outdated); err == nil || !strings.Contains(err.Error(), "the kubelet has not restarted it") {
 		t.Errorf("got %v", err)
 	}
 }

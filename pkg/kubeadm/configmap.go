@@ -17,7 +17,7 @@ func (a *API) ConfigMap(ctx context.Context, name string) (data map[string]strin
 		return nil, "", nil
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("reading the ConfigMap kube-system/%s: %w", name, err)
+		return nil, "", fmt.Errorf("reading ConfigMap kube-system/%s: %w", name, err)
 	}
 	data = map[string]string{}
 	for key, text := range m.Data {
@@ -37,7 +37,7 @@ func (a *API) WriteConfigMap(ctx context.Context, name string, data map[string]s
 	}
 	body, err := json.Marshal(m)
 	if err != nil {
-		return "", fmt.Errorf("writing the ConfigMap kube-system/%s: %w", name, err)
+		return "", fmt.Errorf("writing ConfigMap kube-system/%s: %w", name, err)
 	}
 	method, at := http.MethodPut, mirrorPath.Object(name)
 	if version == "" {
@@ -49,7 +49,7 @@ func (a *API) WriteConfigMap(ctx context.Context, name string, data map[string]s
 	case kubeapi.HasCode(err, http.StatusConflict), version != "" && kubeapi.HasCode(err, http.StatusNotFound):
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("writing the ConfigMap kube-system/%s: %w", name, err)
+		return "", fmt.Errorf("writing ConfigMap kube-system/%s: %w", name, err)
 	}
 	return written.Metadata.ResourceVersion, nil
 }

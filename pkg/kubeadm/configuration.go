@@ -19,7 +19,7 @@ func (k *Kubeadm) reconfigure(ctx context.Context, change config.Edit) error {
 	}
 	text, err := config.Apply([]byte(data[config.ClusterKind]), change)
 	if err != nil {
-		return fmt.Errorf("the ConfigMap kube-system/%s: %w", configurationMap, err)
+		return fmt.Errorf("ConfigMap kube-system/%s: %w", configurationMap, err)
 	}
 	if text == nil {
 		return nil
@@ -27,7 +27,7 @@ func (k *Kubeadm) reconfigure(ctx context.Context, change config.Edit) error {
 	data[config.ClusterKind] = string(text)
 	next, err := k.WriteConfigMap(ctx, configurationMap, data, version)
 	if err == nil && next == "" {
-		err = fmt.Errorf("somebody else changed the ConfigMap kube-system/%s at the same time; try again", configurationMap)
+		err = fmt.Errorf("ConfigMap kube-system/%s was modified concurrently; try again", configurationMap)
 	}
 	return err
 }

@@ -119,7 +119,7 @@ func (o podObject) pod() plan.Pod {
 func (a *API) pods(ctx context.Context, node string) ([]plan.Pod, error) {
 	objects, err := kubeapi.List[podObject](ctx, a.API, podsPath.Where("spec.nodeName", node))
 	if err != nil {
-		return nil, fmt.Errorf("listing the pods of node %s: %w", node, err)
+		return nil, fmt.Errorf("listing pods on node %s: %w", node, err)
 	}
 	var out []plan.Pod
 	for _, o := range objects {

@@ -34,7 +34,7 @@ func (k *Kubeadm) makeEncryption(step Step) error {
 	return k.putEncryption(encryption.New())
 }
 
-var errNoKeys = errors.New(layout.Encryption + " is gone, and the API server does not start without it: copy it from another control plane, or from where you keep it")
+var errNoKeys = errors.New(layout.Encryption + " is missing, and the API server cannot start without it; copy it from another control plane or from your backup")
 
 func (k *Kubeadm) putEncryption(keys encryption.Keys) error {
 	data, err := keys.Configuration()
@@ -50,11 +50,11 @@ func (k *Kubeadm) encryptionFile() (encryption.Keys, error) {
 		return encryption.Keys{}, nil
 	}
 	if err != nil {
-		return encryption.Keys{}, fmt.Errorf("reading the keys of Secrets: %w", err)
+		return encryption.Keys{}, fmt.Errorf("reading the Secrets encryption keys: %w", err)
 	}
 	keys, err := encryption.Parse(data)
 	if err != nil {
-		err = fmt.Errorf("the keys of Secrets in %s: %w; put the file of another control plane there", layout.Encryption, err)
+		err = fmt.Errorf("invalid Secrets encryption keys in %s: %w; copy the file from another control plane", layout.Encryption, err)
 	}
 	return keys, err
 }
@@ -67,14 +67,14 @@ func (k *Kubeadm) EncryptionKeys() (keys encryption.Keys, serves bool, err error
 		return keys, false, nil
 	}
 	if err != nil {
-		return keys, false, fmt.Errorf("reading how the API server runs: %w", err)
+		return keys, false, fmt.Errorf("reading the API server manifest: %w", err)
 	}
 	file, err := config.FlagValue(manifest, encryption.ConfigFlag)
 	switch {
 	case err != nil || file == "":
 		return keys, true, err
 	case file != layout.Encryption:
-		return keys, true, fmt.Errorf("the API server of this server encrypts by %s, which muster did not write and leaves alone", file)
+		return keys, true, fmt.Errorf("the local API server uses the encryption configuration %s, which muster does not manage", file)
 	}
 	if keys, err = k.encryptionFile(); err == nil && keys.None() {
 		err = errNoKeys
@@ -86,7 +86,7 @@ func (k *Kubeadm) EncryptionKeys() (keys encryption.Keys, serves bool, err error
 // a minute. One that had none restarts, and those of later control planes will have them, too.
 func (k *Kubeadm) SetEncryptionKeys(ctx context.Context, keys encryption.Keys) error {
 	if _, err := os.Stat(k.path(layout.APIServer)); err != nil {
-		return fmt.Errorf("reading how the API server runs: %w", err)
+		return fmt.Errorf("reading the API server manifest: %w", err)
 	}
 	// Every time, because a restore may have removed the flags; first, while the API server answers.
 	share := func(configuration *yaml.Node) (bool, error) {
@@ -105,7 +105,7 @@ func (k *Kubeadm) enableEncryption() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("reading how the API server runs: %w", err)
+		return fmt.Errorf("reading the API server manifest: %w", err)
 	}
 	if manifest, err = withEncryption(manifest); err != nil || manifest == nil {
 		return err
@@ -155,7 +155,7 @@ func (k *Kubeadm) EncryptionLoaded(ctx context.Context) (bool, error) {
 	}
 	data, err := os.ReadFile(k.path(layout.Encryption))
 	if err != nil {
-		return false, fmt.Errorf("reading the keys of Secrets: %w", err)
+		return false, fmt.Errorf("reading the Secrets encryption keys: %w", err)
 	}
 	sum, loaded := fmt.Sprintf("%x", sha256.Sum256(data)), false
 	err = api.Lines(ctx, kubeapi.At("/metrics"), func(line string) (more bool) {
@@ -179,11 +179,11 @@ func (k *Kubeadm) RewriteSecrets(ctx context.Context, from string) (next string,
 	}
 	page, err := api.Names(ctx, kubeapi.At("/api/v1/secrets"), from)
 	if err != nil {
-		return from, 0, 0, fmt.Errorf("listing the Secrets: %w", err)
+		return from, 0, 0, fmt.Errorf("listing Secrets: %w", err)
 	}
 	for _, s := range page.Names {
 		if err := api.touch(ctx, s); err != nil {
-			return from, 0, 0, fmt.Errorf("the Secret %s/%s: %w", s.Namespace, s.Name, err)
+			return from, 0, 0, fmt.Errorf("rewriting Secret %s/%s: %w", s.Namespace, s.Name, err)
 		}
 	}
 	return page.Next, len(page.Names), page.Left, nil

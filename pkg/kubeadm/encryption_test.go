@@ -155,7 +155,7 @@ func TestSetEncryptionKeys(t *testing.T) {
 		t.Errorf("the file is gone: %v", err)
 	}
 	h.leave(layout.APIServer, strings.Replace(oldManifest, "--etcd-servers=", "--encryption-provider-config=/etc/kms.yaml --", 1))
-	if _, _, err := k.EncryptionKeys(); err == nil || !strings.Contains(err.Error(), "which muster did not write and leaves alone") {
+	if _, _, err := k.EncryptionKeys(); err == nil || !strings.Contains(err.Error(), "which muster does not manage") {
 		t.Errorf("with a file of its operator: %v", err)
 	}
 }
@@ -166,8 +166,8 @@ func TestWithExtraArgs(t *testing.T) {
 		"empty":        {"apiServer: {}\n", "apiServer: {extraArgs: [{name: a, value: b}]}\n"},
 		"null":         {"apiServer:\n  extraArgs:\n", "apiServer:\n  extraArgs:\n    - name: a\n      value: b\n"},
 		"there":        {"apiServer:\n  extraArgs: [{name: a, value: c}]\n", ""},
-		"a former one": {"apiServer:\n  extraArgs: {a: b}\n", "apiServer.extraArgs is not a list"},
-		"nothing":      {"", "it has no ClusterConfiguration"},
+		"a former one": {"apiServer:\n  extraArgs: {a: b}\n", "apiServer.extraArgs must be a list"},
+		"nothing":      {"", "kubeadm ClusterConfiguration not found"},
 	} {
 		got, err := config.Apply([]byte(row.configuration), func(c *yaml.Node) (bool, error) {
 			return config.AddAPIServerFlags(c, []config.Arg{{Name: "a", Value: "b"}})

@@ -43,7 +43,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	}
 	manifest, err := os.ReadFile(k.path(filepath.Join(layout.Manifests, "etcd.yaml")))
 	if err != nil {
-		return false, fmt.Errorf("finding the members of etcd: %w", err)
+		return false, fmt.Errorf("reading the etcd manifest: %w", err)
 	}
 	members, err := config.FlagValue(manifest, "initial-cluster")
 	if err != nil {
@@ -54,7 +54,7 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	defer client.CloseIdleConnections()
-	errs := []error{fmt.Errorf("no other member of etcd answers; the manifest names %s", members)}
+	errs := []error{fmt.Errorf("no other etcd member is responding (the manifest lists %s)", members)}
 	for _, other := range othersIn(members, at.Addr()) {
 		one, cancel := context.WithTimeout(ctx, memberTimeout)
 		votes, err := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(other)}).HasVoter(one, func(m etcd.Member) bool { return etcd.PeerAddress(m.PeerURLs) == at.Addr() })
@@ -97,15 +97,15 @@ func (k *Kubeadm) etcdHTTPClient() (*http.Client, error) {
 	dir := k.path(filepath.Join(layout.KubernetesPKI, "etcd"))
 	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if err != nil {
-		return nil, fmt.Errorf("reading etcd's CA: %w", err)
+		return nil, fmt.Errorf("reading the etcd CA: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(ca) {
-		return nil, errors.New("etcd's CA holds no certificate")
+		return nil, errors.New("no certificate found in the etcd CA file")
 	}
 	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "healthcheck-client.crt"), filepath.Join(dir, "healthcheck-client.key"))
 	if err != nil {
-		return nil, fmt.Errorf("reading the certificate for etcd: %w", err)
+		return nil, fmt.Errorf("reading the etcd client certificate: %w", err)
 	}
 	return &http.Client{Timeout: kubeapi.CallTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{cert},

@@ -52,7 +52,7 @@ func (d EtcdDefragmenter) Defragment(ctx context.Context) error {
 // leave the kubernetes Service and close its connections gracefully; a second makes it exit at once.
 func shutDownAPIServer(ctx context.Context, containers Containers) error {
 	const name = "kube-apiserver"
-	ctx, cancel := context.WithTimeoutCause(ctx, apiServerExit, fmt.Errorf("it is still running after %s", apiServerExit))
+	ctx, cancel := context.WithTimeoutCause(ctx, apiServerExit, fmt.Errorf("still running after %s", apiServerExit))
 	defer cancel()
 	began, err := containers.Began(ctx, name)
 	if err != nil || began.IsZero() {

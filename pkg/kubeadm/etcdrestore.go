@@ -36,7 +36,7 @@ func (r Restorer) Stop(ctx context.Context) error {
 		return nil
 	}
 	if !etcdInPlace(k.Root) {
-		return fmt.Errorf("%s does not keep etcd's data in %s, and muster replaces no other: move it back there", etcdManifest, layout.EtcdData)
+		return fmt.Errorf("%s does not store the etcd data in %s, the only location that muster can restore to; move the data back there", etcdManifest, layout.EtcdData)
 	}
 	// An upgrade that loses its etcd would put its own backup in place of the restored data.
 	if err := errors.Join(k.Units.Stop(ctx, layout.UnitKubeadmUpgrade), k.Units.Stop(ctx, layout.UnitKubelet), k.Units.Start(ctx, layout.UnitContainerd)); err != nil {

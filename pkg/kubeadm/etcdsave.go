@@ -60,7 +60,7 @@ func lockEtcdFile(ctx context.Context) (unlock func(), err error) {
 	case etcdFile <- struct{}{}:
 		return func() { <-etcdFile }, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("waiting for an etcd snapshot or defragmentation to end: %w", ctx.Err())
+		return nil, fmt.Errorf("waiting for an etcd snapshot or defragmentation to finish: %w", ctx.Err())
 	}
 }
 

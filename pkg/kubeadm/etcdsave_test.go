@@ -22,10 +22,10 @@ func TestStream(t *testing.T) {
 		want       string // the data, or part of the error
 	}{
 		{"complete", snapshotPiece + snapshotPiece, 200, 0, "abcabc"},
-		{"refused", "", 503, 0, "etcd answered 503"},
+		{"refused", "", 503, 0, "etcd returned 503"},
 		{"ended by etcd", snapshotPiece + `{"error":{"message":"server stopped"}}`, 200, 0, "server stopped"},
 		{"cut short", snapshotPiece + `{"result":`, 200, 0, "unexpected EOF"},
-		{"stalled", snapshotPiece, 200, 200 * time.Millisecond, "no data arrived for 200ms"},
+		{"stalled", snapshotPiece, 200, 200 * time.Millisecond, "no data received for 200ms"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s.serve(t, 0, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

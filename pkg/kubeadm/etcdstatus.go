@@ -57,7 +57,7 @@ func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Ad
 	case !ok || mine.Cluster == "":
 		return ""
 	case mine.Cluster != cluster:
-		return fmt.Sprintf("it is of etcd cluster %s, and the others are of %s", mine.Cluster, cluster)
+		return fmt.Sprintf("this member belongs to etcd cluster %s, but the other members belong to %s", mine.Cluster, cluster)
 	case deep:
 		return e.compare(ctx, own, others)
 	}
@@ -79,7 +79,7 @@ func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Ad
 	if !ok || mine == theirs {
 		return ""
 	}
-	return fmt.Sprintf("its keys at revision %d are not those of the others", mine.Revision)
+	return fmt.Sprintf("this member's data differs from the other members' at revision %d", mine.Revision)
 }
 
 // agreedOn is what so many of the others say that they are a majority without this member.
@@ -122,7 +122,7 @@ func (k *Kubeadm) etcdDamage() string {
 	const tail = 32 << 10
 	words, _ := io.ReadAll(io.NewSectionReader(f, max(0, size-tail), tail)) // what was read counts
 	if m := damage.FindSubmatch(words); m != nil {
-		return "etcd cannot start from it: " + string(m[1])
+		return "etcd cannot start from its data directory: " + string(m[1])
 	}
 	return ""
 }

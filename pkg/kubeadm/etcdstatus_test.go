@@ -47,7 +47,7 @@ func TestEtcdComparison(t *testing.T) {
 		snapshot string // the revision compared and the divergent members, or "refused"
 	}{
 		{"all agree", func(all) {}, "", "100 []"},
-		{"cp1 is corrupt", func(m all) { corrupt(m[0], 9) }, "its keys at revision 100", "refused"},
+		{"cp1 is corrupt", func(m all) { corrupt(m[0], 9) }, "data differs from the other members' at revision 100", "refused"},
 		{"cp2 is corrupt", func(m all) { corrupt(m[1], 9) }, "", "100 [cp2]"},
 		{"all differ", func(m all) { corrupt(m[0], 8); corrupt(m[1], 9) }, "", "refused"},
 		{"one against one", func(m all) { corrupt(m[0], 9); m[2].down = true }, "", "100 [cp2]"},
@@ -60,10 +60,10 @@ func TestEtcdComparison(t *testing.T) {
 		{"never compacted", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, nil }), "", "0 []"},
 		{"the API server's first round", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, [][2]int64{{300, 0}} }), "", "0 []"},
 		{"hashes of other ranges", func(m all) { m[0].hashes[100] = etcd.Hash{Hash: 9, Compacted: "60"} }, "", "0 []"},
-		{"another cluster", func(m all) { m[0].cluster = "8" }, "it is of etcd cluster 8", "100 []"},
+		{"another cluster", func(m all) { m[0].cluster = "8" }, "this member belongs to etcd cluster 8", "100 []"},
 		{"the others have no leader", func(m all) { m[0].cluster, m[1].leaderless = "8", true }, "", "100 []"},
 		{"cp1 was restored", func(m all) { m[0].cluster, m[0].revision = "8", election.Life{Number: 1}.Revision() }, "", "100 []"},
-		{"cp1 cannot start", func(m all) { m[0].down = true }, "etcd cannot start from it: invalid database", "refused"},
+		{"cp1 cannot start", func(m all) { m[0].down = true }, "etcd cannot start from its data directory: invalid database", "refused"},
 		{"two cannot start", func(m all) { m[0].down, m[1].down = true, true }, "", "refused"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -111,7 +111,7 @@ func TestEtcdDamage(t *testing.T) {
 		h := &host{t: t, root: t.TempDir()}
 		leaveEtcdLog(t, h, etcdLog, c.log, c.after)
 		k := &Kubeadm{Root: h.root}
-		if got := strings.TrimPrefix(k.etcdDamage(), "etcd cannot start from it: "); got != c.want {
+		if got := strings.TrimPrefix(k.etcdDamage(), "etcd cannot start from its data directory: "); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 		}
 		leaveEtcdLog(t, h, strings.Replace(etcdLog, "0.log", "1.log", 1), "ready to serve", time.Hour)

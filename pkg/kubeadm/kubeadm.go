@@ -186,7 +186,7 @@ func (k *Kubeadm) JoinUnderway(ctx context.Context) (bool, error) {
 
 // ErrNotOurs is wrapped when a server holds a Kubernetes node that this instance
 // of muster did not make. Trying again cannot help.
-var ErrNotOurs = errors.New("this server has a Kubernetes node that muster did not create here")
+var ErrNotOurs = errors.New("this server has a Kubernetes node that muster did not create")
 
 // run is one run of kubeadm.
 type run struct {
@@ -204,7 +204,7 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		return nil
 	}
 	if r.step == NotOurs {
-		return fmt.Errorf("%w: it has %s, which are not in the journal; if you do not need them, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
+		return fmt.Errorf("%w: found %s, with no record in muster's journal; if you do not need this node, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
 	}
 	// kubeadm may have outlived an agent that was restarted: then wait for it.
 	underway, err := k.Units.Activating(ctx, r.unit)
@@ -324,7 +324,7 @@ func (k *Kubeadm) prepareJoin(n plan.Node, j plan.Join, step Step, e Evidence) (
 			return nil, err
 		}
 		if hash := hashOf(j.CA); hash != a.hash {
-			return nil, fmt.Errorf("joining: the cluster's CA is %s, but this server has %s, from another cluster: reinstall this server", hash, a.hash)
+			return nil, fmt.Errorf("cannot join: the cluster CA is %s, but this server has CA %s from another cluster; reinstall this server", hash, a.hash)
 		}
 		authorities = &a
 	}
@@ -362,7 +362,7 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 	}
 	// A patches directory that is named and missing is an error to kubeadm.
 	if err := os.MkdirAll(k.path(layout.KubeadmPatches), 0o755); err != nil {
-		return fmt.Errorf("making kubeadm's patches directory: %w", err)
+		return fmt.Errorf("creating the kubeadm patches directory: %w", err)
 	}
 	files := Patches(n, k.resolver())
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -377,7 +377,7 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 func (k *Kubeadm) removeSecrets(file string) error {
 	for _, p := range []string{file, layout.DiscoveryFile} {
 		if err := os.Remove(k.path(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("removing a file that holds a token: %w", err)
+			return fmt.Errorf("removing a bootstrap token file: %w", err)
 		}
 	}
 	return nil

@@ -61,13 +61,13 @@ func (c *Certificates) Rejoin(ctx context.Context, n plan.Node, j plan.Join) err
 		}
 		cert, key, err := a.kubeletCertificate(n.Name, time.Now())
 		if err != nil {
-			return fmt.Errorf("making a certificate for the kubelet to ask for its own with: %w", err)
+			return fmt.Errorf("issuing a bootstrap certificate for the kubelet: %w", err)
 		}
 		user.Cert, user.Key = cert, key
 	}
 	conf, err := kubeapi.Kubeconfig(j.Server, j.CA, user)
 	if err != nil {
-		return fmt.Errorf("making %s: %w", layout.KubeletJoins, err)
+		return fmt.Errorf("generating %s: %w", layout.KubeletJoins, err)
 	}
 	if err := c.put(layout.KubeletJoins, conf, 0o600); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (c *Certificates) Rejoin(ctx context.Context, n plan.Node, j plan.Join) err
 // Rejoined takes away what Rejoin left, once the kubelet has its certificate.
 func (c *Certificates) Rejoined() error {
 	if err := os.Remove(c.path(layout.KubeletJoins)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("removing a file that holds a token: %w", err)
+		return fmt.Errorf("removing a bootstrap token file: %w", err)
 	}
 	return nil
 }

@@ -38,7 +38,7 @@ func (k *Kubeadm) Mark(ctx context.Context, n plan.Node, controlPlane bool) erro
 
 func marking(node string, err error) error {
 	if err != nil {
-		return fmt.Errorf("giving node %s the labels and taints of the cluster file: %w", node, err)
+		return fmt.Errorf("applying labels and taints to node %s: %w", node, err)
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (n markedNode) given(usual plan.Marks) (plan.Marks, error) {
 	}
 	var was plan.Marks
 	if err := json.Unmarshal([]byte(text), &was); err != nil {
-		return was, fmt.Errorf("its annotation %s cannot be read (%w): remove it, and compare the node's labels and taints with the cluster file", annotationMarks, err)
+		return was, fmt.Errorf("cannot parse annotation %s (%w); remove it, and compare the node's labels and taints with the cluster file", annotationMarks, err)
 	}
 	return was, nil
 }

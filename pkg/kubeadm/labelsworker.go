@@ -58,7 +58,7 @@ func (k *Kubeadm) askForMarks(ctx context.Context, n plan.Node) error {
 			return marking(n.Name, err)
 		}
 		if time.Since(began) > askAgain {
-			return fmt.Errorf("node %s waits for a control plane to give it the labels and taints of the cluster file; at least one of them must run, with an agent of this release (bootstrap status)", n.Name)
+			return fmt.Errorf("node %s is waiting for a control plane to apply its labels and taints from the cluster file; at least one control plane must be running this agent release (see bootstrap status)", n.Name)
 		}
 		select {
 		case <-ctx.Done():
@@ -109,7 +109,7 @@ func (k *Kubeadm) markWorker(ctx context.Context, name string) error {
 		}
 		n := plan.Node{Name: name}
 		if err := json.Unmarshal([]byte(o.Metadata.Annotations[annotationTags]), &n.Tags); err != nil {
-			return nil, fmt.Errorf("reading its annotation %s: %w", annotationTags, err)
+			return nil, fmt.Errorf("reading annotation %s: %w", annotationTags, err)
 		}
 		was, err := o.given(plan.Marks{})
 		if err != nil {

@@ -58,7 +58,7 @@ func (a *API) Lease(ctx context.Context) (l plan.Lease, found bool, err error) {
 		l, err = o.lease()
 	}
 	if err != nil {
-		return plan.Lease{}, false, fmt.Errorf("reading the Lease kube-system/%s: %w", directoryID, err)
+		return plan.Lease{}, false, fmt.Errorf("reading Lease kube-system/%s: %w", directoryID, err)
 	}
 	return l, true, nil
 }
@@ -68,7 +68,7 @@ func (o leaseObject) lease() (plan.Lease, error) {
 	for key, value := range map[string]*uint64{annotationEpoch: &l.Epoch, annotationGeneration: &l.Generation, annotationBeat: &l.Beat} {
 		n, err := strconv.ParseUint(o.Metadata.Annotations[key], 10, 62)
 		if err != nil {
-			return l, fmt.Errorf("its annotation %s is %q, expected a whole number; delete the Lease, and the control planes write it anew", key, o.Metadata.Annotations[key])
+			return l, fmt.Errorf("annotation %s has invalid value %q: must be an integer; delete the Lease, and the control planes will recreate it", key, o.Metadata.Annotations[key])
 		}
 		*value = n
 	}
@@ -88,7 +88,7 @@ func (a *API) WriteLease(ctx context.Context, l plan.Lease) (written bool, err e
 	}}
 	body, err := json.Marshal(o)
 	if err != nil {
-		return false, fmt.Errorf("writing the Lease: %w", err)
+		return false, fmt.Errorf("encoding the Lease: %w", err)
 	}
 	method, at := "PUT", leasePath.Object(directoryID)
 	if l.Version == "" {
@@ -99,7 +99,7 @@ func (a *API) WriteLease(ctx context.Context, l plan.Lease) (written bool, err e
 	case kubeapi.HasCode(err, http.StatusConflict), l.Version != "" && kubeapi.HasCode(err, http.StatusNotFound):
 		return false, nil
 	case err != nil:
-		return false, fmt.Errorf("writing the Lease kube-system/%s: %w", directoryID, err)
+		return false, fmt.Errorf("writing Lease kube-system/%s: %w", directoryID, err)
 	}
 	return true, nil
 }

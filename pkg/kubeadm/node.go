@@ -146,11 +146,11 @@ const registerDeadline = 3 * time.Minute
 
 // registered waits until the API server answers and knows the node.
 func (k *Kubeadm) registered(ctx context.Context, conf string, at netip.AddrPort, name string) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, registerDeadline, fmt.Errorf("not within %s", registerDeadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, registerDeadline, fmt.Errorf("timed out after %s", registerDeadline))
 	defer cancel()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
-	last := errors.New("the API server does not know it")
+	last := errors.New("node not found")
 	for {
 		api, err := k.open(conf, at)
 		var found bool

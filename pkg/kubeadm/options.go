@@ -72,7 +72,7 @@ func (k *Kubeadm) optionsIn(dir string) (map[string]string, error) {
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("reading a file of the API server: %w", err)
+			return nil, fmt.Errorf("reading an API server configuration file: %w", err)
 		}
 		files[name] = string(data)
 	}
@@ -88,7 +88,7 @@ func (k *Kubeadm) keepOptions(files map[string]string) error {
 				return err
 			}
 		} else if err := os.Remove(k.path(at)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("removing what a former cluster gave for the API server: %w", err)
+			return fmt.Errorf("removing an API server configuration file from a previous cluster: %w", err)
 		}
 	}
 	return nil
@@ -107,7 +107,7 @@ func (k *Kubeadm) checkVolumes() error {
 				continue
 			}
 			if _, err := os.Stat(k.path(v.HostPath)); errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("this server has no %s, which spec.kubernetes.%s.extraVolumes names with pathType %s: put it there, and into the server's image", v.HostPath, c.key, v.PathType)
+				return fmt.Errorf("%s not found, but spec.kubernetes.%s.extraVolumes requires it (pathType %s); create it on this server, and add it to the server image", v.HostPath, c.key, v.PathType)
 			}
 		}
 	}

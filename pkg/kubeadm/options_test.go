@@ -44,7 +44,7 @@ func TestOptionsTravel(t *testing.T) {
 	first.Cluster = withOptions()
 	long := &first.Cluster.Spec.Kubernetes.Audit.Policy // no key of the cluster file may be too long for this
 	long.Rules = append(slices.Repeat([]cluster.AuditRule{{Level: "None", Users: []string{"somebody"}}}, 3000), long.Rules...)
-	if err := first.layFiles(self, &h.a); err == nil || !strings.Contains(err.Error(), "this server has no /etc/webhook, which spec.kubernetes.apiServer.extraVolumes names with pathType Directory") {
+	if err := first.layFiles(self, &h.a); err == nil || !strings.Contains(err.Error(), "/etc/webhook not found, but spec.kubernetes.apiServer.extraVolumes requires it (pathType Directory)") {
 		t.Fatalf("a volume that is missing: %v", err)
 	}
 	h.leave("/etc/webhook/config", "x")

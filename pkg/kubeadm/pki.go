@@ -90,7 +90,7 @@ func EnsureAuthorities(dir string, write WriteFile, now time.Time, void ...strin
 		return a, err
 	}
 	if a, err = newAuthorities(now); err != nil {
-		return Authorities{}, fmt.Errorf("making the cluster's certificate authorities: %w", err)
+		return Authorities{}, fmt.Errorf("generating the cluster's certificate authorities: %w", err)
 	}
 	if err := publish(a, dir, write); err != nil {
 		return Authorities{}, fmt.Errorf("storing the cluster's certificate authorities in %s: %w", dir, err)
@@ -103,7 +103,7 @@ func EnsureAuthorities(dir string, write WriteFile, now time.Time, void ...strin
 // made for a leadership that went to another one is replaced.
 func Adopt(a Authorities, pinned, dir string, write WriteFile) error {
 	if a.hash != pinned {
-		return fmt.Errorf("the certificate authorities received are %s, but the decree pins %s: they are not used; find out which server sent them (journalctl -u muster there)", a.hash, pinned)
+		return fmt.Errorf("rejected certificate authorities with hash %s: the decree pins %s; find out which server sent them, and see journalctl -u muster on that server", a.hash, pinned)
 	}
 	if have, err := ReadAuthorities(dir); err == nil && have.hash == a.hash {
 		return nil
@@ -124,13 +124,13 @@ func ReadAuthorities(dir string) (Authorities, error) {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			// Not wrapped: a hole in the set is no absence of it.
-			return Authorities{}, fmt.Errorf("reading the cluster's certificate authorities: %v; the set in %s is damaged, restore it from another control plane", err, dir) //nolint:errorlint // see above
+			return Authorities{}, fmt.Errorf("reading the cluster's certificate authorities: %v; %s is damaged, restore it from another control plane", err, dir) //nolint:errorlint // see above
 		}
 		files[name] = data
 	}
 	a, err := assemble(files)
 	if err != nil {
-		return Authorities{}, fmt.Errorf("the certificate authorities in %s: %w", dir, err)
+		return Authorities{}, fmt.Errorf("invalid certificate authorities in %s: %w", dir, err)
 	}
 	return a, nil
 }
@@ -181,15 +181,15 @@ func Lay(a Authorities, dir string, write WriteFile) (changed bool, err error) {
 			continue
 		}
 		if err != nil {
-			return false, fmt.Errorf("looking for an authority in place: %w", err)
+			return false, fmt.Errorf("checking for an existing CA certificate: %w", err)
 		}
 		if !bytes.Equal(bytes.TrimSpace(have), bytes.TrimSpace(a.files[p.cert])) {
-			return false, fmt.Errorf("%s is another authority (%s) than this cluster's (%s): this server was part of another cluster; reinstall it",
+			return false, fmt.Errorf("%s has CA hash %s, but this cluster's is %s: this server was part of another cluster; reinstall it",
 				filepath.Join(dir, p.cert), hashOf(have), hashOf(a.files[p.cert]))
 		}
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "etcd"), 0o755); err != nil {
-		return false, fmt.Errorf("laying the certificate authorities: %w", err)
+		return false, fmt.Errorf("installing the certificate authorities: %w", err)
 	}
 	for _, name := range sharedNames() {
 		path := filepath.Join(dir, name)
@@ -197,7 +197,7 @@ func Lay(a Authorities, dir string, write WriteFile) (changed bool, err error) {
 			continue
 		}
 		if err := write(path, a.files[name], 0o600); err != nil {
-			return changed, fmt.Errorf("laying the certificate authorities: %w", err)
+			return changed, fmt.Errorf("installing the certificate authorities: %w", err)
 		}
 		changed = true
 	}
@@ -285,14 +285,14 @@ func assemble(files map[string][]byte) (Authorities, error) {
 	for _, p := range pairs {
 		block, _ := pem.Decode(files[p.cert])
 		if block == nil {
-			return Authorities{}, fmt.Errorf("%s holds no PEM", p.cert)
+			return Authorities{}, fmt.Errorf("no PEM data found in %s", p.cert)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
 			return Authorities{}, fmt.Errorf("%s: %w", p.cert, err)
 		}
 		if !cert.IsCA {
-			return Authorities{}, fmt.Errorf("%s is not the certificate of an authority", p.cert)
+			return Authorities{}, fmt.Errorf("%s is not a CA certificate", p.cert)
 		}
 		if err := belongs(files[p.key], cert.PublicKey); err != nil {
 			return Authorities{}, fmt.Errorf("%s: %w", p.key, err)
@@ -300,7 +300,7 @@ func assemble(files map[string][]byte) (Authorities, error) {
 	}
 	block, _ := pem.Decode(files[accountPub])
 	if block == nil {
-		return Authorities{}, fmt.Errorf("%s holds no PEM", accountPub)
+		return Authorities{}, fmt.Errorf("no PEM data found in %s", accountPub)
 	}
 	pub, err := x509.ParsePKIXPublicKey(block.Bytes)
 	if err != nil {
@@ -320,7 +320,7 @@ func assemble(files map[string][]byte) (Authorities, error) {
 func (a Authorities) signing() (*x509.Certificate, crypto.Signer, error) {
 	block, _ := pem.Decode(a.files[caCert])
 	if block == nil {
-		return nil, nil, fmt.Errorf("%s holds no PEM", caCert)
+		return nil, nil, fmt.Errorf("no PEM data found in %s", caCert)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
@@ -339,7 +339,7 @@ func belongs(keyPEM []byte, pub crypto.PublicKey) error {
 	}
 	equal, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
 	if !ok || !equal.Equal(pub) {
-		return errors.New("it is not the key of the certificate beside it")
+		return errors.New("private key does not match public key")
 	}
 	return nil
 }
@@ -347,7 +347,7 @@ func belongs(keyPEM []byte, pub crypto.PublicKey) error {
 func privateKey(keyPEM []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(keyPEM)
 	if block == nil {
-		return nil, errors.New("it holds no PEM")
+		return nil, errors.New("no PEM data found")
 	}
 	var key crypto.PrivateKey
 	var err error
@@ -360,11 +360,11 @@ func privateKey(keyPEM []byte) (crypto.Signer, error) {
 		key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("it is not a private key (%s)", block.Type)
+		return nil, fmt.Errorf("invalid private key (PEM type %s)", block.Type)
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("it is not a signing key")
+		return nil, errors.New("not a signing key")
 	}
 	return signer, nil
 }

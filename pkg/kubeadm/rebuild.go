@@ -139,7 +139,7 @@ var (
 func (r Restorer) databaseSize(life election.Life) (int64, error) {
 	info, err := os.Stat(r.Kubeadm.path(databaseOf(life)))
 	if err != nil {
-		return 0, fmt.Errorf("reading the size of the etcd database: %w", err)
+		return 0, fmt.Errorf("reading the etcd database size: %w", err)
 	}
 	return info.Size(), nil
 }

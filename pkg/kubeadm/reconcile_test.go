@@ -193,14 +193,14 @@ func TestCheckRestore(t *testing.T) {
 		want            string
 	}{
 		"fits":              {1 << 30, 2 << 30, podWith("etcd:3.6.8-0"), "", ""},
-		"no room":           {1 << 30, 1 << 30, podWith("etcd:3.6.8-0"), "", "needs 1152 MiB in /var/lib/etcd, and 1024 MiB are free"},
-		"over the default":  {3 << 30, 1 << 40, podWith("etcd:3.6.8-0"), "", "quota is 2048 MiB, so the restored etcd would refuse writes: set " + quota + "4294967296"},
+		"no room":           {1 << 30, 1 << 30, podWith("etcd:3.6.8-0"), "", "needs 1152 MiB in /var/lib/etcd, but only 1024 MiB are free"},
+		"over the default":  {3 << 30, 1 << 40, podWith("etcd:3.6.8-0"), "", "quota is 2048 MiB, so the restored etcd would reject writes; set " + quota + "4294967296"},
 		"raised by hand":    {3 << 30, 1 << 40, podWith("etcd:3.6.8-0", quota+"4294967296"), "", ""},
 		"no quota":          {3 << 30, 1 << 40, podWith("etcd:3.6.8-0", quota+"-1"), "", ""},
 		"an earlier etcd":   {1 << 20, 1 << 40, podWith("etcd:3.5.21-0"), "", "from etcd 3.6, which this server's etcd 3.5 cannot open"},
 		"an earlier patch":  {1 << 20, 1 << 40, podWith("etcd:3.6.4-0"), "", ""},
 		"a new server":      {3 << 30, 1 << 40, "", podWith("kube-apiserver:v1.36.3", encryptsByMuster, "--audit-log-path=/kms/log") + kmsVolume, ""},
-		"a file is missing": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/kms.yaml") + kmsVolume, "needs /etc/kms/kms.yaml,"},
+		"a file is missing": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/kms.yaml") + kmsVolume, "nor on this server: /etc/kms/kms.yaml;"},
 		"kubeadm writes it": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--kubeconfig=/kms/scheduler.conf", "--authentication-kubeconfig=/kms/controller-manager.conf") +
 			strings.Replace(kmsVolume, "/etc/kms, type: DirectoryOrCreate", "/etc/kubernetes, type: Directory", 1), ""},
 		"it was put there": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/there.yaml") + kmsVolume, ""},

@@ -60,13 +60,13 @@ func (a *API) Mirror(ctx context.Context, records []member.Record, gone ...strin
 	for _, r := range records {
 		data, err := json.Marshal(r)
 		if err != nil {
-			return fmt.Errorf("writing the record of %s: %w", r.Name, err)
+			return fmt.Errorf("encoding the member record for %s: %w", r.Name, err)
 		}
 		texts = append(texts, [2]string{r.Inst, string(data)})
 	}
 	for n := 1; len(texts) > 0; n++ {
 		if n > maxRecordMaps {
-			return fmt.Errorf("writing the records of members: %d ConfigMaps are full", maxRecordMaps)
+			return fmt.Errorf("writing member records: all %d ConfigMaps are full", maxRecordMaps)
 		}
 		written, err := a.fill(ctx, n, texts)
 		if err != nil {
@@ -138,7 +138,7 @@ func (a *API) mergeRecords(ctx context.Context, n int, data map[string]*string, 
 	m := configMap{APIVersion: "v1", Kind: "ConfigMap", Metadata: objectMeta{Name: recordsMap(n), Namespace: "kube-system"}, Data: data}
 	body, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("writing the records of members: %w", err)
+		return fmt.Errorf("encoding member records: %w", err)
 	}
 	merge := func() error {
 		return a.Call(ctx, http.MethodPatch, mirrorPath.Object(m.Metadata.Name), body, nil)
@@ -149,7 +149,7 @@ func (a *API) mergeRecords(ctx context.Context, n int, data map[string]*string, 
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("writing the ConfigMap kube-system/%s: %w", m.Metadata.Name, err)
+		return fmt.Errorf("writing ConfigMap kube-system/%s: %w", m.Metadata.Name, err)
 	}
 	return nil
 }

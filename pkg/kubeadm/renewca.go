@@ -172,7 +172,7 @@ func (r CARenewal) publish(ctx context.Context) error {
 	if err := api.Call(ctx, http.MethodGet, at, nil, &info); kubeapi.HasCode(err, http.StatusNotFound) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("reading the ConfigMap kube-public/cluster-info: %w", err)
+		return fmt.Errorf("reading ConfigMap kube-public/cluster-info: %w", err)
 	}
 	conf, err := r.withCA([]byte(info.Data.Kubeconfig))
 	if err != nil {

@@ -88,7 +88,7 @@ func (a *API) restoreMetadata(ctx context.Context, name string, controlPlane boo
 		return p, nil
 	})
 	if err != nil {
-		return fmt.Errorf("giving node %s what kubeadm gave it: %w", name, err)
+		return fmt.Errorf("restoring kubeadm's labels, taints and annotations on node %s: %w", name, err)
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func (r Restorer) Check(life election.Life, free int64) error {
 	}
 	const log = 128 << 20 // which etcd allocates when it starts
 	if free < size+log {
-		return fmt.Errorf("the restored database needs %d MiB in %s, and %d MiB are free: free some space, then run the command again", (size+log)>>20, layout.EtcdData, free>>20)
+		return fmt.Errorf("the restored database needs %d MiB in %s, but only %d MiB are free; free some space, then run the command again", (size+log)>>20, layout.EtcdData, free>>20)
 	}
 	if HasEtcd(r.Kubeadm.Root) {
 		return errors.Join(r.checkQuota(size), r.checkEtcdVersion(life))
@@ -30,7 +30,7 @@ func (r Restorer) Check(life election.Life, free int64) error {
 	}
 	missing, err := r.missingFiles(life)
 	if len(missing) > 0 {
-		return fmt.Errorf("the control plane in the snapshot needs %s, which a snapshot does not contain and this server lacks: put it there, then run the command again", strings.Join(missing, ", "))
+		return fmt.Errorf("the control plane in the snapshot needs files that are neither in the snapshot nor on this server: %s; copy them to this server, then run the command again", strings.Join(missing, ", "))
 	}
 	return err
 }
@@ -44,7 +44,7 @@ func quotaFor(size int64) int64 { return ((size+size/4)>>30 + 1) << 30 }
 func (r Restorer) checkQuota(size int64) error {
 	etcd, err := r.Kubeadm.settingsOf(config.EtcdPod)
 	if quota := config.BackendQuota(etcd.Args[config.BackendQuotaFlag]); err == nil && fills(size, quota) {
-		return fmt.Errorf("the database has %d MiB and etcd's quota is %d MiB, so the restored etcd would refuse writes: set --%s=%d in %s, here and on each control plane that comes back, then run the command again",
+		return fmt.Errorf("the database is %d MiB and the etcd quota is %d MiB, so the restored etcd would reject writes; set --%s=%d in %s on this server and on each control plane that rejoins, then run the command again",
 			size>>20, quota>>20, config.BackendQuotaFlag, quotaFor(size), etcdManifest)
 	}
 	return err
@@ -58,7 +58,7 @@ func (r Restorer) checkEtcdVersion(life election.Life) error {
 	own, known := r.Kubeadm.etcdMinorVersion()
 	saved, _ := r.saved(life).etcdMinorVersion()
 	if known && saved.Compare(own) > 0 {
-		return fmt.Errorf("the snapshot is from etcd %d.%d, which this server's etcd %d.%d cannot open: choose an earlier snapshot with --from, or restore on an upgraded control plane or a new server", saved.Major, saved.Minor, own.Major, own.Minor)
+		return fmt.Errorf("the snapshot is from etcd %d.%d, which this server's etcd %d.%d cannot open; choose an earlier snapshot with --from, or restore on an upgraded control plane or a new server", saved.Major, saved.Minor, own.Major, own.Minor)
 	}
 	return nil
 }

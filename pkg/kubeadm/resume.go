@@ -192,7 +192,7 @@ func (e Evidence) String() string {
 		found = append(found, layout.EtcdData+"/member")
 	}
 	if len(found) == 0 {
-		return "nothing of Kubernetes"
+		return "no Kubernetes files"
 	}
 	return strings.Join(found, ", ")
 }
@@ -202,11 +202,11 @@ func (e Evidence) String() string {
 func localServer(root string) (netip.AddrPort, error) {
 	a, err := kubeapi.Load(root, controllerManagerConf)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("finding this server's API server in /etc/kubernetes/controller-manager.conf: %w", err)
+		return netip.AddrPort{}, fmt.Errorf("reading the local API server address from /etc/kubernetes/controller-manager.conf: %w", err)
 	}
 	at, err := netip.ParseAddrPort(a.Server.Host)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("finding the API server of this server: %s names %q, expected address:port", controllerManagerConf, a.Server.Host)
+		return netip.AddrPort{}, fmt.Errorf("reading the local API server address from %s: invalid value %q: must be address:port", controllerManagerConf, a.Server.Host)
 	}
 	return at, nil
 }

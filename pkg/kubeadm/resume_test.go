@@ -91,7 +91,7 @@ func TestLook(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := FindEvidence(root, testNow); got.Any() || got.String() != "nothing of Kubernetes" {
+	if got := FindEvidence(root, testNow); got.Any() || got.String() != "no Kubernetes files" {
 		t.Errorf("an empty disk: %+v", got)
 	}
 	put(layout.AdminConf, "apiVersion: v1\nclus") // torn

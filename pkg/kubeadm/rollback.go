@@ -52,10 +52,10 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 	}
 	if err == nil && version != f.To {
 		if err := os.Remove(place + formerSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("keeping the former kubelet: %w", err)
+			return fmt.Errorf("backing up the previous kubelet: %w", err)
 		}
 		if err := os.Link(place, place+formerSuffix); err != nil {
-			return fmt.Errorf("keeping the former kubelet: %w", err)
+			return fmt.Errorf("backing up the previous kubelet: %w", err)
 		}
 		if err := u.install(f.To, "kubelet"); err != nil {
 			return err
@@ -75,9 +75,9 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 		case err != nil:
 			return nodeUnread{err}
 		case !found:
-			return fmt.Errorf("there is no node %s", n.Name)
+			return fmt.Errorf("node %s not found", n.Name)
 		case node.Version != f.To:
-			return fmt.Errorf("kubelet %s has not reported to Kubernetes; journalctl -u kubelet says why", f.To)
+			return fmt.Errorf("kubelet %s has not reported node status; see journalctl -u kubelet", f.To)
 		case !node.Ready:
 			return fmt.Errorf("the node is not Ready with kubelet %s: %s", f.To, node.Reason)
 		}
@@ -155,7 +155,7 @@ func (u *Upgrades) removeWayBack() error {
 	}
 	for _, path := range append(copies, u.path(u.Prefix.Bin()+"/kubelet")+formerSuffix) {
 		if err := os.RemoveAll(path); err != nil {
-			return fmt.Errorf("removing what was kept for the way back: %w", err)
+			return fmt.Errorf("removing the rollback files: %w", err)
 		}
 	}
 	return nil
@@ -167,7 +167,7 @@ func (u *Upgrades) removeWayBack() error {
 func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
 	place := u.path(u.Prefix.Bin() + "/kubelet")
 	if err := os.Rename(place+formerSuffix, place); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("bringing the former kubelet back: %w", err)
+		return fmt.Errorf("restoring the previous kubelet: %w", err)
 	}
 	if err := errors.Join(u.removeEtcdCopies(), u.layMissing(ctx, f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
 		return err
@@ -181,7 +181,7 @@ func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
 		_ = awaitSteady(wait, 30*time.Second, healthy)
 	}
 	if err := u.Units.Restart(ctx, layout.UnitKubelet); err != nil {
-		return fmt.Errorf("the former kubelet does not start: %w", err)
+		return fmt.Errorf("the previous kubelet failed to start: %w", err)
 	}
 	return nil
 }

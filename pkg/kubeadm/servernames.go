@@ -76,17 +76,17 @@ func (k *Kubeadm) withNames(cert *x509.Certificate, more []string) ([]byte, erro
 	}
 	keyPEM, err := os.ReadFile(k.path(layout.KubernetesPKI + "/" + caKey))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("the key of its CA is not on this server; make it on the machine that has the key")
+		return nil, errors.New("the CA key is not on this server; reissue the certificate on the machine that has the key")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the key of the CA: %w", err)
+		return nil, fmt.Errorf("reading the CA key: %w", err)
 	}
 	key, err := privateKey(keyPEM)
 	if err != nil {
-		return nil, fmt.Errorf("the key of the CA: %w", err)
+		return nil, fmt.Errorf("parsing the CA key: %w", err)
 	}
 	if err := cert.CheckSignatureFrom(ca); err != nil {
-		return nil, fmt.Errorf("it is not of the cluster's CA, so muster leaves it alone (%w); make it where you made this one", err)
+		return nil, fmt.Errorf("the certificate is not signed by the cluster CA, so muster does not manage it (%w); reissue it with the CA that signed it", err)
 	}
 	next := *cert
 	for _, name := range more {
@@ -119,7 +119,7 @@ func readCertificate(root, path string) (*x509.Certificate, error) {
 	}
 	block, _ := pem.Decode(data)
 	if block == nil {
-		return nil, fmt.Errorf("%s holds no certificate", path)
+		return nil, fmt.Errorf("no certificate found in %s", path)
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

@@ -72,13 +72,13 @@ func TestAddNamesToForeignCertificates(t *testing.T) {
 		change func(h *host) error
 		want   string
 	}{
-		"no key": {func(h *host) error { return os.Remove(filepath.Join(h.root, layout.KubernetesPKI, caKey)) }, "the key of its CA is not on this server"},
+		"no key": {func(h *host) error { return os.Remove(filepath.Join(h.root, layout.KubernetesPKI, caKey)) }, "the CA key is not on this server"},
 		"another CA": {func(h *host) error {
 			cert, key := pairPEM(t, authorities(t), "kube-apiserver", time.Now().Add(time.Hour))
 			h.leave(servingCertificate, string(cert))
 			h.leave(layout.KubernetesPKI+"/apiserver.key", string(key))
 			return nil
-		}, "it is not of the cluster's CA"},
+		}, "the certificate is not signed by the cluster CA"},
 	} {
 		k, h := certifiedServer(t)
 		if err := row.change(h); err != nil {

@@ -23,10 +23,10 @@ func (k *Kubeadm) SetStaticPod(manifest string, content []byte) error {
 	old, err := os.ReadFile(k.path(manifest))
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("reading the static pod: %w", err)
+		return fmt.Errorf("reading the static pod manifest: %w", err)
 	case content == nil && err == nil:
 		if err := os.Remove(k.path(manifest)); err != nil {
-			return fmt.Errorf("removing the static pod: %w", err)
+			return fmt.Errorf("removing the static pod manifest: %w", err)
 		}
 		return nil
 	case content == nil || err == nil && bytes.Equal(old, content):
@@ -63,7 +63,7 @@ func (k *Kubeadm) EndKubeVIP(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("kube-vip still answers at %s, %s after its pod was removed, and may still announce the Elastic IP: reboot this server", k.kubeVIPAddress(), kubeVIPDeadline)
+			return fmt.Errorf("kube-vip is still listening on %s, %s after its pod was removed, and may still be announcing the Elastic IP; reboot this server", k.kubeVIPAddress(), kubeVIPDeadline)
 		case <-tick.C:
 		}
 	}

@@ -37,7 +37,7 @@ func removeTorn(root string) error {
 		}
 		for _, p := range remove {
 			if err := os.Remove(filepath.Join(root, p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("removing a file that a power loss left without its content: %w", err)
+				return fmt.Errorf("removing a file truncated by a power loss: %w", err)
 			}
 		}
 	}

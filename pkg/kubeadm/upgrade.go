@@ -57,7 +57,7 @@ const componentFailed = "couldn't upgrade control plane"
 func (u *Upgrades) running(ctx context.Context) (string, error) {
 	out, err := u.Run(ctx, u.Prefix.Bin()+"/kubelet", "--version")
 	if err != nil {
-		return "", fmt.Errorf("asking the kubelet for its version: %w", err)
+		return "", fmt.Errorf("getting the kubelet version: %w", err)
 	}
 	return strings.TrimPrefix(strings.TrimSpace(string(out)), "Kubernetes "), nil
 }
@@ -97,7 +97,7 @@ func (u *Upgrades) Begin(ctx context.Context, to string) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("keeping the way back from Kubernetes %s: %w", to, err)
+			return fmt.Errorf("backing up files before the upgrade to Kubernetes %s: %w", to, err)
 		}
 		f.Former[path] = data
 	}
@@ -129,7 +129,7 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 		next, again = plan.UpgradeReturned, true
 		err = u.goBack(ctx, f)
 	default:
-		return fmt.Errorf("the upgrade of Kubernetes is at the unknown stage %q: %s", f.Stage, layout.KubernetesUpgrade)
+		return fmt.Errorf("unknown Kubernetes upgrade stage %q in %s", f.Stage, layout.KubernetesUpgrade)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err() // the next run of the agent goes on
@@ -278,11 +278,11 @@ func (u *Upgrades) planeStands(ctx context.Context) error {
 		return err
 	}
 	if err != nil {
-		return fatal{fmt.Errorf("the API server of this server is not healthy: %w", err)}
+		return fatal{fmt.Errorf("the local API server is not healthy: %w", err)}
 	}
 	all, err := members(ctx)
 	if err != nil {
-		return hindered{fmt.Errorf("etcd does not answer: %w", err)}
+		return hindered{fmt.Errorf("etcd is not responding: %w", err)}
 	}
 	if err := plan.AllVote(all); err != nil {
 		return hindered{err}
@@ -342,7 +342,7 @@ func (k *Kubeadm) clusterVersion(ctx context.Context) (string, error) {
 		Version string `yaml:"kubernetesVersion"`
 	}
 	if err := yaml.Unmarshal([]byte(data[config.ClusterKind]), &c); err != nil || c.Version == "" {
-		return "", fmt.Errorf("the ConfigMap kube-system/%s names no version of Kubernetes: %w", configurationMap, errors.Join(err, errors.New("kubeadm wrote it once, and reads it for each upgrade")))
+		return "", fmt.Errorf("cannot read kubernetesVersion from ConfigMap kube-system/%s: %w", configurationMap, errors.Join(err, errors.New("kubeadm init writes this field, and every upgrade requires it")))
 	}
 	return c.Version, nil
 }

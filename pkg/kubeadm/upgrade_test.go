@@ -287,9 +287,9 @@ func TestUpgradeGoesBack(t *testing.T) {
 		}, "no images", all(was), upgradeTries},
 		"kubeadm was killed, and the control plane is down": {func(s *upgraded) {
 			s.kubeadm = func() error { s.upgrade(); s.standing = errors.New("connection refused"); return errors.New("killed") }
-		}, "the API server of this server is not healthy: connection refused: not within 5m0s", all(was), 1},
+		}, "the local API server is not healthy: connection refused: timed out after 5m0s", all(was), 1},
 		"the kubelet does not start": {func(s *upgraded) { s.bad = next },
-			"kubelet v1.36.4 has not reported to Kubernetes; journalctl -u kubelet says why: not within 3m0s", newPlane, 1},
+			"kubelet v1.36.4 has not reported node status; see journalctl -u kubelet: timed out after 3m0s", newPlane, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := toUpgrade(t)

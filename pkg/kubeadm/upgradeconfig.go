@@ -39,17 +39,17 @@ func (u *Upgrades) shareEssentials(ctx context.Context) error {
 // checkEncryption refuses a configuration that would give this API server muster's flag without
 // the keys, or take the flag from it. Even keys that only decrypt may be needed by some Secrets.
 func (u *Upgrades) checkEncryption(configuration *yaml.Node) (changed bool, err error) {
-	const remedy = "run bootstrap rotate encryption --yes on a control plane, and the upgrade continues"
+	const remedy = "run bootstrap rotate encryption --yes on a control plane to let the upgrade continue"
 	stored, err := config.APIServerPod.Configured(configuration)
 	if err != nil {
 		return false, err
 	}
 	providers := config.FlagValues(stored.ExtraArgs, encryption.ConfigFlag)
 	if slices.Contains(providers, layout.Encryption) && !exists(u.path(layout.Encryption)) {
-		return false, fmt.Errorf("it enables the encryption of Secrets, but this server has no %s, so its API server would not start: %s", layout.Encryption, remedy)
+		return false, fmt.Errorf("the ClusterConfiguration enables Secrets encryption, but %s is missing on this server, so the API server would not start; %s", layout.Encryption, remedy)
 	}
 	if keys, _, _ := u.EncryptionKeys(); len(providers) == 0 && !keys.None() {
-		return false, errors.New("it does not enable the encryption of Secrets, so this API server would lose keys that some Secrets may need: " + remedy)
+		return false, errors.New("the ClusterConfiguration does not enable Secrets encryption, so the local API server would lose keys that some Secrets may need; " + remedy)
 	}
 	return false, nil
 }

@@ -78,11 +78,11 @@ func (u *Upgrades) etcdChanges(ctx context.Context, version string) (bool, error
 		return false, nil // a worker
 	}
 	if err != nil {
-		return false, fmt.Errorf("asking which etcd runs: %w", err)
+		return false, fmt.Errorf("reading the current etcd image: %w", err)
 	}
 	out, err := u.Run(ctx, filepath.Join(layout.Versions, version, "kubeadm"), "config", "images", "list", "--kubernetes-version", version)
 	if err != nil {
-		return false, fmt.Errorf("asking kubeadm %s which etcd it brings: %w", version, err)
+		return false, fmt.Errorf("listing the images of kubeadm %s: %w", version, err)
 	}
 	for _, name := range strings.Fields(string(out)) {
 		if tag, found := tagOf(name, "etcd"); found {
@@ -93,7 +93,7 @@ func (u *Upgrades) etcdChanges(ctx context.Context, version string) (bool, error
 			return tag != running && !older, nil
 		}
 	}
-	return false, fmt.Errorf("kubeadm %s names no image of etcd", version)
+	return false, fmt.Errorf("kubeadm %s lists no etcd image", version)
 }
 
 // etcdFailed reports whether kubeadm failed while it upgraded etcd. Another run would take the
@@ -117,7 +117,7 @@ func (u *Upgrades) removeEtcdCopies() error {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if err != nil {
-		return fmt.Errorf("removing kubeadm's copies of etcd's data: %w", err)
+		return fmt.Errorf("removing kubeadm's etcd backups: %w", err)
 	}
 	return nil
 }

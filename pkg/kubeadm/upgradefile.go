@@ -43,10 +43,10 @@ func (u *Upgrades) read() (*upgradeFile, error) {
 		err = json.Unmarshal(data, &f)
 	}
 	if err == nil && f.Version != upgradeFileVersion {
-		err = fmt.Errorf("it has version %d, this agent knows version %d", f.Version, upgradeFileVersion)
+		err = fmt.Errorf("unsupported version %d (this agent supports %d)", f.Version, upgradeFileVersion)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading how far the upgrade of Kubernetes is in %s: %w; if kubelet --version and kubectl get node agree, remove the file", layout.KubernetesUpgrade, err)
+		return nil, fmt.Errorf("reading the Kubernetes upgrade state from %s: %w; if kubelet --version and kubectl get node show the same version, remove the file", layout.KubernetesUpgrade, err)
 	}
 	return &f, nil
 }
@@ -55,7 +55,7 @@ func (u *Upgrades) write(f upgradeFile) error {
 	f.Version = upgradeFileVersion
 	data, err := json.Marshal(f)
 	if err != nil {
-		return fmt.Errorf("encoding how far the upgrade of Kubernetes is: %w", err)
+		return fmt.Errorf("encoding the Kubernetes upgrade state: %w", err)
 	}
 	return u.put(layout.KubernetesUpgrade, append(data, '\n'), 0o600)
 }

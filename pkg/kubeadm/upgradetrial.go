@@ -38,7 +38,7 @@ func (t trial) run(ctx context.Context) error {
 		spent, unanswered time.Duration
 		throttled         bool // since the last conclusive check
 	)
-	failure, previous := errors.New("it was not steady"), time.Now()
+	failure, previous := errors.New("the component did not stay healthy"), time.Now()
 	for {
 		one, cancel := context.WithTimeout(ctx, trialCheckTimeout)
 		err := t.check(one)
@@ -62,11 +62,11 @@ func (t trial) run(ctx context.Context) error {
 		}
 		switch {
 		case spent >= t.within:
-			return fmt.Errorf("%w: not within %s", failure, t.within)
+			return fmt.Errorf("%w: timed out after %s", failure, t.within)
 		case unanswered > t.busyTimeout && (throttled || t.remote):
 			return hindered{fmt.Errorf("the API server is overloaded or unreachable, so the upgrade is waiting: %w", err)}
 		case unanswered > t.busyTimeout:
-			return fmt.Errorf("%w: no answer for %s", err, t.busyTimeout)
+			return fmt.Errorf("%w: no response for %s", err, t.busyTimeout)
 		}
 		select {
 		case <-ctx.Done():

@@ -74,9 +74,9 @@ func TestKubeletTrial(t *testing.T) {
 
 		"a broken kubelet and throttling":       {outage: throttling.every(2), bad: true, why: "has not reported"},
 		"a broken kubelet on a worker":          {outage: refusing.every(2), worker: true, bad: true, why: "has not reported"},
-		"the kubelet stops its API server":      {outage: refusing, why: "connection refused: not within 3m0s"},
-		"the kubelet's API server crash-loops":  {outage: refusing.every(30), why: "connection refused: not within 3m0s"},
-		"the kubelet's API server hangs always": {outage: hanging, why: "no answer for 10m0s"},
+		"the kubelet stops its API server":      {outage: refusing, why: "connection refused: timed out after 3m0s"},
+		"the kubelet's API server crash-loops":  {outage: refusing.every(30), why: "connection refused: timed out after 3m0s"},
+		"the kubelet's API server hangs always": {outage: hanging, why: "no response for 10m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := toUpgrade(t)
@@ -125,8 +125,8 @@ func TestAPIServerTrial(t *testing.T) {
 		"throttled for half an hour":      {outage: throttling.lasting(30 * time.Minute)},
 		"slow for eight minutes":          {outage: hanging.lasting(8 * time.Minute)},
 		"a large etcd starts slowly":      {outage: unready.lasting(12 * time.Minute), gib: 8},
-		"a small etcd must not take long": {outage: unready.lasting(12 * time.Minute), why: "not within 5m0s"},
-		"it hangs":                        {outage: hanging.lasting(11 * time.Minute), why: "no answer for 10m0s"},
+		"a small etcd must not take long": {outage: unready.lasting(12 * time.Minute), why: "timed out after 5m0s"},
+		"it hangs":                        {outage: hanging.lasting(11 * time.Minute), why: "no response for 10m0s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := toUpgrade(t)

@@ -41,7 +41,7 @@ func (k *Kubeadm) CordonForUpkeep(ctx context.Context, node string, cordon bool)
 	}
 	patch := fmt.Appendf(nil, `{"metadata":{"resourceVersion":%q,"annotations":{%q:%s}},"spec":{"unschedulable":%t}}`, o.Metadata.ResourceVersion, annotationCordoned, mark, cordon)
 	if err := api.Call(ctx, http.MethodPatch, nodePath(node), patch, nil); err != nil {
-		return fmt.Errorf("changing whether node %s takes pods: %w", node, err)
+		return fmt.Errorf("setting spec.unschedulable on node %s: %w", node, err)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (k *Kubeadm) ReportProblem(ctx context.Context, node, text string) error {
 	if err := api.send(ctx, http.MethodPatch, at, map[string]any{"metadata": map[string]any{"annotations": map[string]*string{problemAnnotation: value}}}); err != nil {
 		return err
 	}
-	return api.event(ctx, node, reason, cmp.Or(text, "All checks pass again"), text != "")
+	return api.event(ctx, node, reason, cmp.Or(text, "All checks are passing again"), text != "")
 }
 
 func (a *API) event(ctx context.Context, node, reason, text string, warns bool) error {

@@ -199,14 +199,14 @@ var resumeIgnoredChecks = []string{
 // because kubeadm copies the others to every later control plane.
 func Init(in InitInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
-		return nil, fmt.Errorf("making kubeadm's init configuration: %w", err)
+		return nil, fmt.Errorf("generating the kubeadm init configuration: %w", err)
 	}
 	k := in.Cluster.Spec.Kubernetes
 	return marshalDocuments(
 		initConfiguration{
 			APIVersion: apiVersion, Kind: "InitConfiguration",
 			BootstrapTokens: []bootstrapToken{{
-				Token: in.Token.Reveal(), Description: "muster: made by init, not used", TTL: InitTokenTTL.String(),
+				Token: in.Token.Reveal(), Description: "muster: created by kubeadm init, unused", TTL: InitTokenTTL.String(),
 				Usages: []string{"signing", "authentication"}, Groups: []string{tokenGroup},
 			}},
 			NodeRegistration: registration(in.Node, in.Cluster.Spec, true, in.Finish),
@@ -240,7 +240,7 @@ func Init(in InitInput) ([]byte, error) {
 // access to cluster-info.
 func Join(in JoinInput) ([]byte, error) {
 	if err := checkNode(in.Node); err != nil {
-		return nil, fmt.Errorf("making kubeadm's join configuration: %w", err)
+		return nil, fmt.Errorf("generating the kubeadm join configuration: %w", err)
 	}
 	c := joinConfiguration{
 		APIVersion: apiVersion, Kind: "JoinConfiguration",
@@ -357,11 +357,11 @@ func marshalDocuments(docs ...any) ([]byte, error) {
 	e.SetIndent(2)
 	for _, d := range docs {
 		if err := e.Encode(d); err != nil {
-			return nil, fmt.Errorf("encoding kubeadm's configuration: %w", err)
+			return nil, fmt.Errorf("encoding the kubeadm configuration: %w", err)
 		}
 	}
 	if err := e.Close(); err != nil {
-		return nil, fmt.Errorf("encoding kubeadm's configuration: %w", err)
+		return nil, fmt.Errorf("encoding the kubeadm configuration: %w", err)
 	}
 	return b.Bytes(), nil
 }
@@ -372,9 +372,9 @@ func checkNode(n plan.Node) error {
 	case n.Name == "":
 		return fmt.Errorf("the node has no name")
 	case !n.Private.IsValid() || n.Private.IsLoopback() || n.Private.IsUnspecified():
-		return fmt.Errorf("node %s: its private address is %q, expected one that other servers reach", n.Name, n.Private)
+		return fmt.Errorf("node %s: invalid private address %q: must be reachable from other servers", n.Name, n.Private)
 	case n.Endpoint == "":
-		return fmt.Errorf("node %s: the cluster has no endpoint, expected host:port", n.Name)
+		return fmt.Errorf("node %s: the cluster endpoint is not set (expected host:port)", n.Name)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func Discovery(server string, caPEM []byte) ([]byte, error) {
 	conf, err := kubeapi.Kubeconfig(server, caPEM, kubeapi.User{})
 	if err != nil {
-		return nil, fmt.Errorf("making the discovery file: %w", err)
+		return nil, fmt.Errorf("generating the discovery file: %w", err)
 	}
 	return conf, nil
 }

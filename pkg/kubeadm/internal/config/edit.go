@@ -20,11 +20,11 @@ type Edit func(configuration *yaml.Node) (changed bool, err error)
 func Apply(configuration []byte, change Edit) ([]byte, error) {
 	document := &yaml.Node{}
 	if err := yaml.Unmarshal(configuration, document); err != nil {
-		return nil, fmt.Errorf("reading kubeadm's %s: %w", ClusterKind, err)
+		return nil, fmt.Errorf("parsing the kubeadm %s: %w", ClusterKind, err)
 	}
 	root := lookup(document)
 	if root.Kind != yaml.MappingNode {
-		return nil, fmt.Errorf("it has no %s of kubeadm", ClusterKind)
+		return nil, fmt.Errorf("kubeadm %s not found", ClusterKind)
 	}
 	changed, err := change(root)
 	if err != nil || !changed {
@@ -91,7 +91,7 @@ func MergeSettings(p StaticPod, was, is Settings) Edit {
 func AddAPIServerFlags(configuration *yaml.Node, args []Arg) (changed bool, err error) {
 	list := child(child(configuration, "apiServer", yaml.MappingNode), "extraArgs", yaml.SequenceNode)
 	if list == nil {
-		return false, errors.New("apiServer.extraArgs is not a list, as in " + apiVersion)
+		return false, errors.New("apiServer.extraArgs must be a list in " + apiVersion)
 	}
 	var have []Arg
 	if err := list.Decode(&have); err != nil {
@@ -114,7 +114,7 @@ func AddAPIServerFlags(configuration *yaml.Node, args []Arg) (changed bool, err 
 func AddCertSANs(configuration *yaml.Node, names []string) (changed bool, err error) {
 	list := child(child(configuration, "apiServer", yaml.MappingNode), "certSANs", yaml.SequenceNode)
 	if list == nil {
-		return false, errors.New("apiServer.certSANs is not a list, as in " + apiVersion)
+		return false, errors.New("apiServer.certSANs must be a list in " + apiVersion)
 	}
 	var have []string
 	if err := list.Decode(&have); err != nil {

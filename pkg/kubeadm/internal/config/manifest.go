@@ -40,11 +40,11 @@ func SetFlags(manifest []byte, args []Arg) ([]byte, error) {
 func commandOf(manifest []byte) (document, command *yaml.Node, err error) {
 	document = &yaml.Node{}
 	if err := yaml.Unmarshal(manifest, document); err != nil {
-		return nil, nil, fmt.Errorf("reading the manifest of a static pod: %w", err)
+		return nil, nil, fmt.Errorf("parsing the static pod manifest: %w", err)
 	}
 	command = lookup(document, "spec", "containers", "", "command")
 	if command == nil || command.Kind != yaml.SequenceNode {
-		return nil, nil, errors.New("the manifest of a static pod has no command")
+		return nil, nil, errors.New("the static pod manifest has no command")
 	}
 	return document, command, nil
 }
@@ -83,7 +83,7 @@ func Image(path string, manifest []byte) (string, error) {
 	}
 	image := lookup(&document, "spec", "containers", "", "image")
 	if image == nil {
-		return "", fmt.Errorf("%s names no image", path)
+		return "", fmt.Errorf("no image found in %s", path)
 	}
 	return image.Value, nil
 }

@@ -67,7 +67,7 @@ func (p StaticPod) Parse(data []byte, own string) (Settings, error) {
 	s := Settings{Args: map[string][]string{}, Volumes: map[string]Volume{}}
 	var pod podManifest
 	if err := yaml.Unmarshal(data, &pod); err != nil || len(pod.Spec.Containers) == 0 {
-		return s, cmp.Or(err, errors.New("it has no container"))
+		return s, cmp.Or(err, errors.New("the pod has no containers"))
 	}
 	container := pod.Spec.Containers[0]
 	for i, word := range container.Command {
@@ -149,7 +149,7 @@ func setList[T comparable](p StaticPod, configuration *yaml.Node, key string, be
 	}
 	list := child(p.section(configuration), key, yaml.SequenceNode)
 	if list == nil {
-		return false, fmt.Errorf("%s.%s is not a list, as in %s", p.key, key, apiVersion)
+		return false, fmt.Errorf("%s.%s must be a list in %s", p.key, key, apiVersion)
 	}
 	return true, list.Encode(after)
 }

@@ -14,7 +14,7 @@ import (
 func NewToken(random io.Reader) (cluster.Secret, error) {
 	raw := make([]byte, 14)
 	if _, err := io.ReadFull(random, raw); err != nil {
-		return "", fmt.Errorf("making a bootstrap token: %w", err)
+		return "", fmt.Errorf("creating a bootstrap token: %w", err)
 	}
 	text := func(b []byte) string {
 		return strings.ToLower(base32.StdEncoding.WithPadding(base32.NoPadding).EncodeToString(b))

@@ -66,29 +66,29 @@ func (c Client) withTimeout(timeout time.Duration) Client {
 func (c Client) Call(ctx context.Context, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
-		return fmt.Errorf("asking etcd: %w", err)
+		return fmt.Errorf("etcd request failed: %w", err)
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("asking etcd: %w", err)
+		return fmt.Errorf("etcd request failed: %w", err)
 	}
 	response, err := c.client.Do(request)
 	if err != nil {
-		return fmt.Errorf("asking etcd: %w", err)
+		return fmt.Errorf("etcd request failed: %w", err)
 	}
 	defer response.Body.Close()
 	data, err := kubeapi.ReadAnswer(response.Body)
 	if err != nil {
-		return fmt.Errorf("reading etcd's answer: %w", err)
+		return fmt.Errorf("reading the etcd response: %w", err)
 	}
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("etcd answered %s to %s: %s", response.Status, path, kubeapi.Sentence(data))
+		return fmt.Errorf("etcd returned %s for %s: %s", response.Status, path, kubeapi.Sentence(data))
 	}
 	if out == nil {
 		return nil
 	}
 	if err := json.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("reading etcd's answer to %s: %w", path, err)
+		return fmt.Errorf("decoding the etcd response for %s: %w", path, err)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 func (c Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watchdog := time.AfterFunc(stall, func() { cancel(fmt.Errorf("no data arrived for %s", stall)) })
+	watchdog := time.AfterFunc(stall, func() { cancel(fmt.Errorf("no data received for %s", stall)) })
 	defer watchdog.Stop()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, c.base+"/v3/maintenance/snapshot", strings.NewReader("{}"))
 	if err != nil {
@@ -23,11 +23,11 @@ func (c Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration)
 	}
 	response, err := c.withTimeout(0).client.Do(request)
 	if err != nil {
-		return fmt.Errorf("asking etcd: %w", err)
+		return fmt.Errorf("etcd request failed: %w", err)
 	}
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("etcd answered %s to the request for a snapshot", response.Status)
+		return fmt.Errorf("etcd returned %s for the snapshot request", response.Status)
 	}
 	for decoder := json.NewDecoder(response.Body); ; {
 		var chunk struct {
@@ -36,13 +36,13 @@ func (c Client) Snapshot(ctx context.Context, to io.Writer, stall time.Duration)
 		}
 		switch err := decoder.Decode(&chunk); {
 		case ctx.Err() != nil:
-			return fmt.Errorf("reading etcd's snapshot: %w", context.Cause(ctx))
+			return fmt.Errorf("reading the etcd snapshot: %w", context.Cause(ctx))
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:
-			return fmt.Errorf("reading etcd's snapshot: %w", err)
+			return fmt.Errorf("reading the etcd snapshot: %w", err)
 		case chunk.Error.Message != "":
-			return fmt.Errorf("etcd ended its snapshot: %s", chunk.Error.Message)
+			return fmt.Errorf("etcd aborted the snapshot: %s", chunk.Error.Message)
 		}
 		watchdog.Stop() // a slow local disk must not count as a stalled stream
 		if _, err := to.Write(chunk.Result.Blob); err != nil {

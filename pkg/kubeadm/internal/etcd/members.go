@@ -51,7 +51,7 @@ func (c Client) HasMember(ctx context.Context, node string, address netip.Addr) 
 func (x Member) toPlan() (plan.EtcdMember, error) {
 	id, err := strconv.ParseUint(x.ID, 10, 64)
 	if err != nil {
-		return plan.EtcdMember{}, fmt.Errorf("reading etcd's members: the id %q is no number", x.ID)
+		return plan.EtcdMember{}, fmt.Errorf("listing etcd members: invalid member ID %q", x.ID)
 	}
 	return plan.EtcdMember{ID: id, Name: x.Name, Address: PeerAddress(x.PeerURLs), Learner: x.IsLearner}, nil
 }

@@ -2,7 +2,7 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 bootstrapTokens:
   - token: 9a08jv.c0izixklcxtmnze7
-    description: 'muster: made by init, not used'
+    description: 'muster: created by kubeadm init, unused'
     ttl: 15m0s
     usages:
       - signing

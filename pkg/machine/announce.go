@@ -21,7 +21,7 @@ func Announce(ctx context.Context, planFile, socket string, reload <-chan struct
 		Reload:   reload,
 		Notify: func(state string) {
 			if err := systemd.Notify(state); err != nil {
-				log.Warn("systemd not notified", "err", err)
+				log.Warn("cannot notify systemd", "err", err)
 			}
 		},
 		Log: log,

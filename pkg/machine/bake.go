@@ -55,7 +55,7 @@ func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err
 				return nil, err
 			}
 			if _, err := os.Stat(strings.ReplaceAll(file, "ARCH", arch)); err != nil {
-				hint = "; userdata lock --images writes the archive of images beside the lock file"
+				hint = "; userdata lock --images writes the image archive next to the lock file"
 			}
 			pin.URLs = append([]string{(&url.URL{Scheme: "file", Path: file}).String()}, pin.URLs...)
 		}
@@ -65,7 +65,7 @@ func (p Pinned) Fetch(ctx context.Context, dir, arch string) (sums []string, err
 	for _, pin := range pins {
 		// Fetch trusts names, and an image is read by many. This removes what is damaged.
 		if _, err := store.Path(ctx, pin); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			p.Log.Warn("artefact", "error", err)
+			p.Log.Warn("cannot use a cached artifact", "error", err)
 		}
 	}
 	if err := store.Fetch(ctx, pins, func(member.Fetching) {}); err != nil {
@@ -81,7 +81,7 @@ func (p Pinned) checkAgent(want string) error {
 		return err
 	}
 	if want != "" && have != want {
-		return ipc.OfKind(fmt.Errorf("the agent %s has sha256 %s, but the lock file pins %s, which servers would download first; add the pinned one with --agent FILE", p.Agent, have, want), bootstrap.ErrInvalid)
+		return ipc.OfKind(fmt.Errorf("the agent %s has sha256 %s, but the lock file pins %s, which servers would download at first boot; pass the pinned agent with --agent FILE", p.Agent, have, want), bootstrap.ErrInvalid)
 	}
 	return nil
 }
@@ -93,7 +93,7 @@ func below(dir string, urls []string) ([]string, error) {
 		return nil, err
 	}
 	if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-		return nil, errors.Join(err, fmt.Errorf("--from %s is not a directory; userdata lock --list | wget -x -P DIR -i - makes one", dir))
+		return nil, errors.Join(err, fmt.Errorf("--from %s is not a directory; create one with: userdata lock --list | wget -x -P DIR -i -", dir))
 	}
 	var out []string
 	for _, text := range urls {

@@ -25,8 +25,8 @@ import (
 
 // Kinds of errors of what a unit runs: they tell it what a restart is good for.
 var (
-	ErrConfig = errors.New("a restart cannot help")
-	ErrNotYet = errors.New("muster.service has not made it yet")
+	ErrConfig = errors.New("restarting will not fix this error")
+	ErrNotYet = errors.New("not yet created by muster.service")
 )
 
 // DirectoryFiles are the paths that the directory's process reads, and where its
@@ -46,7 +46,7 @@ func RunDirectory(ctx context.Context, files DirectoryFiles, socket string, log 
 	config.Status = func(text string) { notifyOnce(log, systemd.Status(text)) }
 	config.Ready = func() { notifyOnce(log, systemd.Ready()) }
 	if err := os.MkdirAll(files.Data, 0o700); err != nil {
-		return fmt.Errorf("making the directory's place: %w", err)
+		return fmt.Errorf("creating the directory's data folder: %w", err)
 	}
 	err = directory.Run(ctx, config)
 	switch {
@@ -62,7 +62,7 @@ func RunDirectory(ctx context.Context, files DirectoryFiles, socket string, log 
 func (f DirectoryFiles) Config(ctx context.Context) (directory.Config, error) {
 	data, err := os.ReadFile(f.Plan)
 	if err != nil {
-		return directory.Config{}, unavailable(fmt.Errorf("reading the directory's plan: %w (muster.service writes it after every boot)", err))
+		return directory.Config{}, unavailable(fmt.Errorf("reading the directory plan: %w (muster.service writes it after every boot)", err))
 	}
 	p, err := directory.ParsePlan(data)
 	if err != nil {
@@ -103,7 +103,7 @@ func (f DirectoryFiles) readRight(inst string) (*directory.Right, error) {
 		return nil, err
 	}
 	if state.Inst != inst {
-		return nil, ipc.OfKind(fmt.Errorf("%w: the election state is of instance %s, the agent's certificate of %s",
+		return nil, ipc.OfKind(fmt.Errorf("%w: the election state belongs to instance %s, but the agent certificate belongs to %s",
 			directory.ErrRefused, state.Inst, inst), ErrConfig)
 	}
 	right, err := directory.RightOfGo(state, specID)
@@ -164,7 +164,7 @@ func (f DirectoryFiles) readElection() (election.State, string, error) {
 		if found.Text != "" {
 			what += ": " + found.Text
 		}
-		return election.State{}, "", ipc.OfKind(fmt.Errorf("%w: the plan says that this server may make the directory, but its election state in %s is %s",
+		return election.State{}, "", ipc.OfKind(fmt.Errorf("%w: the plan allows this server to create the directory, but its election state in %s is %s",
 			directory.ErrRefused, f.Elect, what), ErrConfig)
 	}
 	return *found.State, c.Spec.ID, nil
@@ -176,7 +176,7 @@ func readKeyring(dir string) (*identity.Keyring, error) {
 	for i, name := range []string{keys.AgentCAFile, keys.LeafFile, keys.LeafKeyFile} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
-			return nil, unavailable(fmt.Errorf("reading the agent's keys: %w (muster.service gets them when it enrols)", err))
+			return nil, unavailable(fmt.Errorf("reading the agent's keys: %w (muster.service obtains them during enrolment)", err))
 		}
 		pem[i] = data
 	}
@@ -187,7 +187,7 @@ func readKeyring(dir string) (*identity.Keyring, error) {
 	roots, _ := members.Over(pem[0], nil)
 	ring, err := identity.ParseKeyring(roots, pem[1], pem[2])
 	if err != nil {
-		return nil, ipc.OfKind(fmt.Errorf("agent's keys in %s: %w", dir, err), ErrConfig)
+		return nil, ipc.OfKind(fmt.Errorf("invalid agent keys in %s: %w", dir, err), ErrConfig)
 	}
 	return ring, nil
 }

@@ -42,7 +42,7 @@ func patient(c cluster.Cluster, units *systemd.Manager, p bootstrap.Patient) doc
 		APIServer: (&kubeadm.Kubeadm{Root: "/"}).Healthy,
 		Unit: func(ctx context.Context, name string) (string, error) {
 			if units == nil {
-				return "", errors.New("systemd does not answer")
+				return "", errors.New("cannot connect to systemd")
 			}
 			o, err := units.State(ctx, name)
 			return o.SubState, err
@@ -180,7 +180,7 @@ func ServeMetrics(ctx context.Context, port uint16, server *bootstrap.Server, co
 			err = web.Serve(limit.New(4, 32, log).Listen(l))
 		}
 		if pause = time.Minute; ctx.Err() == nil {
-			log.Warn("metrics are not served; see spec.ports.metrics", "error", err)
+			log.Warn("cannot serve metrics; check spec.ports.metrics", "error", err)
 		}
 	}
 }

@@ -79,11 +79,11 @@ func (p preparation) keepRoutes(ctx context.Context) error {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(at), 0o755); err != nil {
-		return fmt.Errorf("making room for networkd's drop-in: %w", err)
+		return fmt.Errorf("creating the systemd-networkd drop-in directory: %w", err)
 	}
 	if err := durable.WriteFile(at, content, 0o644); err != nil {
 		return err
 	}
-	p.log.Info("systemd-networkd leaves routes of others alone from its next start on; it is not restarted", "unit", unit, "file", path)
+	p.log.Info("configured systemd-networkd to keep foreign routes; this takes effect at its next start, and muster does not restart it", "unit", unit, "file", path)
 	return nil
 }

@@ -63,7 +63,7 @@ func newCertificates(units *systemd.Manager) *kubeadm.Certificates {
 func kubeadmVersion(ctx context.Context) (string, error) {
 	out, err := host.Run(ctx, ownPrefix().Bin()+"/kubeadm", "version", "--output", "short")
 	if err != nil {
-		return "", fmt.Errorf("asking kubeadm for its version: %w", err)
+		return "", fmt.Errorf("getting the kubeadm version: %w", err)
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -56,7 +56,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	saved := newSnapshots(k.Kubeadm, have)
 	restores := restoreServer{restorer: newRestorer(k.Kubeadm), EtcdData: kubeadm.EtcdData{Kubeadm: k.Kubeadm}, k: k.Kubeadm, snapshots: saved.Store, fence: id.current}
 	if err := errors.Join(os.RemoveAll(layout.SnapshotWork), restores.Discard()); err != nil { // left by a power loss
-		log.Warn("removing an unencrypted snapshot", "error", err)
+		log.Warn("cannot remove an unencrypted snapshot", "error", err)
 	}
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,

@@ -234,5 +234,5 @@ func (r *NetworkReport) fillFirewall(want plan.Firewall, there, right bool, prob
 	case !there:
 		do = network.Add
 	}
-	r.Changes = append(r.Changes, networkChange{do, fmt.Sprintf("%s the firewall, the table inet %s of nftables", do, firewall.Table)})
+	r.Changes = append(r.Changes, networkChange{do, fmt.Sprintf("%s the firewall (nftables table inet %s)", do, firewall.Table)})
 }

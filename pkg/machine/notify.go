@@ -12,7 +12,7 @@ import (
 func Ready(ctx context.Context, alive func() error, log *slog.Logger) {
 	notifyOnce(log, systemd.Ready())
 	go func() {
-		stuck := func(err error) { log.Error("watchdog", "error", err) }
+		stuck := func(err error) { log.Error("systemd watchdog failed", "error", err) }
 		if err := systemd.Watchdog(ctx, alive, stuck); err != nil {
 			stuck(err)
 		}
@@ -21,6 +21,6 @@ func Ready(ctx context.Context, alive func() error, log *slog.Logger) {
 
 func notifyOnce(log *slog.Logger, err error) {
 	if err != nil {
-		log.Debug("telling systemd", "error", err)
+		log.Debug("cannot notify systemd", "error", err)
 	}
 }

@@ -52,7 +52,7 @@ const copyTimeout = 5 * time.Second
 func (p platform) Device(ctx context.Context, report func(error)) (device.Device, error) {
 	old, err := readDevice(p.file)
 	if err != nil {
-		p.log.Warn("metadata", "error", err)
+		p.log.Warn("metadata: cannot read the cached copy", "error", err)
 	}
 	if old != nil && p.foreign(*old) {
 		old = nil
@@ -78,12 +78,12 @@ func (p platform) Device(ctx context.Context, report func(error)) (device.Device
 		p.log.Info("metadata", "platform", f.Platform, "why", f.Why, "from", strings.Join(f.From, " "), "notes", strings.Join(f.Notes, "; "))
 		err := p.store(d)
 		if old != nil && err != nil { // a formed node comes back on a full disk, too
-			p.log.Warn("metadata: the copy from an earlier boot stays as it is", "error", err)
+			p.log.Warn("metadata: cannot update the cached copy", "error", err)
 			err = nil
 		}
 		return d, err
 	case old != nil && ctx.Err() == nil:
-		p.log.Warn("metadata: the copy from an earlier boot is used", "error", err)
+		p.log.Warn("metadata: using the cached copy from an earlier boot", "error", err)
 		return *old, nil
 	}
 	return d, err
@@ -125,7 +125,7 @@ func (p platform) foreign(d device.Device) bool {
 		return false // nothing is known against it
 	}
 	if err := d.Describes(facts.Hardware); err != nil {
-		p.log.Warn("metadata: the copy from an earlier boot is not used", "error", err)
+		p.log.Warn("metadata: ignoring the cached copy from an earlier boot", "error", err)
 		return true
 	}
 	return false
@@ -146,7 +146,7 @@ func readDevice(path string) (*device.Device, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the stored device: %w", err)
+		return nil, fmt.Errorf("reading the cached metadata: %w", err)
 	}
 	d, err := metadata.Unmarshal(data)
 	if err != nil {
@@ -181,7 +181,7 @@ func runUnit(ctx context.Context, manager *systemd.Manager, unit string) error {
 func readDrive(ctx context.Context, manager *systemd.Manager) error {
 	err := runUnit(ctx, manager, layout.UnitDrive)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%w: is the disk slow or broken?", err)
+		return fmt.Errorf("%w: the disk may be slow or faulty", err)
 	}
 	return err
 }

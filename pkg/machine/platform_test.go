@@ -196,7 +196,7 @@ func TestPlatformFullDisk(t *testing.T) {
 	if err := os.WriteFile(p.file, data, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := p.Device(t.Context(), func(error) {}); err != nil || again.ID != d.ID || !strings.Contains(logged.String(), "the copy from an earlier boot stays as it is") {
+	if again, err := p.Device(t.Context(), func(error) {}); err != nil || again.ID != d.ID || !strings.Contains(logged.String(), "cannot update the cached copy") {
 		t.Errorf("%+v, %v; logged %s", again, err, &logged)
 	}
 }

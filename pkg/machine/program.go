@@ -40,7 +40,7 @@ func newProgram(c cluster.Cluster, have *artifacts, units *systemd.Manager) prog
 		own: sync.OnceValues(func() (string, error) {
 			sum, err := upgrade.Sum("/proc/self/exe")
 			if err != nil {
-				return "", fmt.Errorf("reading the agent's own program: %w", err)
+				return "", fmt.Errorf("reading the agent binary: %w", err)
 			}
 			return sum, nil
 		}),
@@ -85,18 +85,18 @@ func (p program) Exchange(ctx context.Context, sum string) error {
 	}
 	source := p.source()
 	if source.SHA256[runtime.GOARCH] != sum {
-		return errors.New("another one is pinned by now")
+		return errors.New("the spec now pins a different agent")
 	}
 	if len(source.URLs) == 0 {
-		return errors.New("spec.agent.urls is empty: muster-fetch could not get it at a boot")
+		return errors.New("spec.agent.urls is empty, so muster-fetch could not download the agent at boot")
 	}
 	data, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
-		return fmt.Errorf("keeping the agent that runs: %w", err)
+		return fmt.Errorf("backing up the running agent: %w", err)
 	}
 	env, err := os.ReadFile(layout.FetchEnv)
 	if err != nil {
-		return fmt.Errorf("what muster-fetch accepts at a boot: %w", err)
+		return fmt.Errorf("reading the muster-fetch environment file: %w", err)
 	}
 	if err := durable.WriteFile(ownPrefix().FormerAgent(), data, 0o755); err != nil {
 		return err

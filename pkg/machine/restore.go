@@ -56,7 +56,7 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 	dir := kubeadm.Unpacked(life.Snapshot)
 	found, err := durable.Read(dir + layout.Elect)
 	if err != nil || found.State == nil {
-		return bootstrap.Saved{}, cmp.Or(err, errors.New("the snapshot is not unpacked here, or lacks the decree: give the order again"))
+		return bootstrap.Saved{}, cmp.Or(err, errors.New("the snapshot is not unpacked on this server, or does not contain the decree; run bootstrap restore again"))
 	}
 	cert, noCert := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAFile))
 	key, noKey := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAKeyFile))
@@ -146,7 +146,7 @@ func (s restoreServer) Look(ctx context.Context) restore.View {
 		defer cancel()
 		v.Role = member.Worker
 		if _, err := s.k.NodeState(ctx, s.self.Node.Name); err == nil {
-			v.Leader = "the cluster's endpoint"
+			v.Leader = "the cluster endpoint"
 		}
 	}
 	return v
@@ -156,7 +156,7 @@ func (s restoreServer) Open(ctx context.Context, from restore.Source, keyFile []
 	var identities []age.Identity
 	if keyFile != nil {
 		if identities, err = age.ParseIdentities(bytes.NewReader(keyFile)); err != nil { // which may show the key
-			return u, errors.New("the file of --key is not one that age-keygen wrote")
+			return u, errors.New("the --key file is not a valid age identity file (as written by age-keygen)")
 		}
 	}
 	if key, err := snapshotKey(); err == nil {
@@ -168,9 +168,9 @@ func (s restoreServer) Open(ctx context.Context, from restore.Source, keyFile []
 		}
 	}
 	if u.Snapshot, err = snapshot.UnpackTo(from.File, kubeadm.Unpacked, identities...); errors.Is(err, snapshot.ErrOtherCluster) {
-		return u, errors.New("no key here opens the snapshot: it belongs to another cluster, or --key is none of its recipients")
+		return u, errors.New("cannot decrypt the snapshot: it belongs to another cluster, or --key does not match any of its age recipients")
 	} else if err != nil {
-		return u, fmt.Errorf("the snapshot cannot be used: %w; name another with --from", err)
+		return u, fmt.Errorf("cannot use the snapshot: %w; choose another with --from", err)
 	}
 	saved, err := s.Saved(election.Life{Snapshot: u.SHA256})
 	u.Members, u.Notary = saved.Members, keys.Notary(kubeadm.Unpacked(u.SHA256)+layout.PKI, false)
@@ -189,10 +189,10 @@ func (s restoreServer) fits(saved bootstrap.Saved, dir string) error {
 	}
 	has, err := plan.CAHash(a.CA())
 	if want := cmp.Or(own.CAHash, spec.Join.CA, first.CAHash); err != nil || has != want || saved.Fence.SpecID != spec.ID {
-		return fmt.Errorf("the snapshot has spec.id %s and CA %s, this server %s and %s: boot a new server with userdata render --join --ca %[2]s", saved.Fence.SpecID, has, spec.ID, want)
+		return fmt.Errorf("the snapshot has spec.id %s and CA %s, but this server has %s and %s; boot a new server with userdata render --join --ca %[2]s", saved.Fence.SpecID, has, spec.ID, want)
 	}
 	if spec.Kubernetes.Endpoint.Address == "" && first.Address != s.self.Node.Private {
-		return fmt.Errorf("this cluster's endpoint is %s, the address of its control plane: restore on a server with that address", first.Address)
+		return fmt.Errorf("the cluster endpoint is the control plane's own address, %s; restore on a server with that address", first.Address)
 	}
 	return nil
 }

@@ -24,10 +24,10 @@ func ReplaceEtcdData(ctx context.Context, order string) error {
 	var o kubeadm.EtcdOrder
 	data, err := os.ReadFile(order)
 	if err = cmp.Or(err, json.Unmarshal(data, &o)); err != nil {
-		return fmt.Errorf("the agent has given no order (%w); to restore etcd, run bootstrap restore", err)
+		return fmt.Errorf("the agent has not requested a restore (%w); to restore etcd, run bootstrap restore", err)
 	}
 	if s, err := restoreFiles.State(); o.Database != "" && (err != nil || s.Life != o.Life) {
-		return cmp.Or(err, fmt.Errorf("life %d of etcd is not the one that was decided", o.Life.Number))
+		return cmp.Or(err, fmt.Errorf("restore #%d does not match the approved restore", o.Life.Number))
 	}
 	return o.Do(ctx, "/", containers().Etcdutl, durable.Flush)
 }

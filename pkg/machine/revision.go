@@ -52,7 +52,7 @@ func OpenRevisions(own cluster.Cluster, path string) *Revisions {
 	}
 	now, spec, err := r.follow(kept.Text)
 	if err != nil {
-		r.problem = fmt.Errorf("revision %d of the spec in %s: %w", kept.Revision, path, err)
+		r.problem = fmt.Errorf("spec revision %d in %s: %w", kept.Revision, path, err)
 		return r
 	}
 	r.running, r.now, r.all = *kept, now, spec.Spec
@@ -66,16 +66,16 @@ func readSpec(path, id string) (*member.Spec, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the spec that was kept: %w", err)
+		return nil, fmt.Errorf("reading the stored spec: %w", err)
 	}
 	var kept keptSpec
 	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&kept); err != nil {
-		return nil, fmt.Errorf("reading the spec that was kept in %s: %w", path, err)
+		return nil, fmt.Errorf("reading the stored spec in %s: %w", path, err)
 	}
 	if kept.Version != keptSpecVersion {
-		return nil, fmt.Errorf("the spec that was kept in %s has version %d, this agent reads %d", path, kept.Version, keptSpecVersion)
+		return nil, fmt.Errorf("the stored spec in %s has unsupported version %d (this agent supports %d)", path, kept.Version, keptSpecVersion)
 	}
 	if kept.ID != id {
 		return nil, nil
@@ -90,10 +90,10 @@ func (r *Revisions) follow(text string) (next, spec cluster.Cluster, err error) 
 		return next, spec, err
 	}
 	if spec.Spec.ID != r.own.Spec.ID {
-		return next, spec, fmt.Errorf("it is of the cluster with spec.id %s, this server is of %s", spec.Spec.ID, r.own.Spec.ID)
+		return next, spec, fmt.Errorf("the spec belongs to the cluster with spec.id %s, but this server belongs to %s", spec.Spec.ID, r.own.Spec.ID)
 	}
 	next = change.Follow(r.own, spec)
-	return next, spec, cluster.Err(cluster.CheckFormed("spec, laid over "+layout.ClusterFile, next))
+	return next, spec, cluster.Err(cluster.CheckFormed("spec merged with "+layout.ClusterFile, next))
 }
 
 // Effective is the cluster file by which this server runs.
@@ -124,7 +124,7 @@ func (r *Revisions) Keep(spec member.Spec) (bool, error) {
 	}
 	data, err := json.Marshal(keptSpec{Version: keptSpecVersion, ID: r.own.Spec.ID, Spec: spec})
 	if err != nil {
-		return false, fmt.Errorf("keeping the spec: %w", err)
+		return false, fmt.Errorf("encoding the spec: %w", err)
 	}
 	if err := durable.WriteFile(r.path, append(data, '\n'), 0o600); err != nil {
 		return false, err

@@ -61,7 +61,7 @@ func ReplaceClusterFile(ctx context.Context, path string, c cluster.Cluster) err
 		return fmt.Errorf("writing the cluster file: %w", err)
 	}
 	if err := units.Restart(ctx, layout.UnitAgent); err != nil {
-		return fmt.Errorf("the cluster file is written, but the agent was not restarted: %w (systemctl restart muster)", err)
+		return fmt.Errorf("wrote the cluster file, but cannot restart the agent: %w (run systemctl restart muster)", err)
 	}
 	return nil
 }
@@ -70,10 +70,10 @@ func ReplaceClusterFile(ctx context.Context, path string, c cluster.Cluster) err
 func ScrubUserData(ctx context.Context, c cluster.Cluster, log *slog.Logger) {
 	files, err := scrubber(c).Run(ctx)
 	if len(files) > 0 {
-		log.Info("the secret was taken out of cloud-init's copies of user-data", "files", strings.Join(files, " "))
+		log.Info("removed the cluster secret from cloud-init's copies of the user-data", "files", strings.Join(files, " "))
 	}
 	if err != nil {
-		log.Warn("user-data", "error", err)
+		log.Warn("cannot remove the cluster secret from the user-data", "error", err)
 	}
 }
 

@@ -148,15 +148,15 @@ func (s *settler) bury(found durable.Found, is election.Hardware, traces string)
 	if found.State != nil && traces != "" {
 		text := bootstrap.BuriedText(found.State.Hardware, is, traces)
 		if err := durable.WriteFile(s.path(layout.Buried), []byte(text+"\n"), 0o600); err != nil {
-			return fmt.Errorf("marking that this disk carries another server's node: %w", err)
+			return fmt.Errorf("marking this disk as belonging to another server's node: %w", err)
 		}
 	}
 	if traces == "" {
 		if err := os.RemoveAll(s.path(layout.PKI)); err != nil {
-			return fmt.Errorf("removing the keys of a former life: %w", err)
+			return fmt.Errorf("removing the keys of a previous installation: %w", err)
 		}
 		if err := os.RemoveAll(s.path(layout.Spec)); err != nil {
-			return fmt.Errorf("removing the spec of a former life: %w", err)
+			return fmt.Errorf("removing the spec of a previous installation: %w", err)
 		}
 	}
 	if cloned := found.State != nil; cloned || traces == "" {
@@ -195,7 +195,7 @@ func evidence(root string) (string, error) {
 		case err == nil:
 			found = append(found, path)
 		case !errors.Is(err, fs.ErrNotExist):
-			return "", fmt.Errorf("looking for traces of a cluster on this disk: %w", err)
+			return "", fmt.Errorf("checking this disk for files from a cluster: %w", err)
 		}
 	}
 	return strings.Join(found, ", "), nil
@@ -204,7 +204,7 @@ func evidence(root string) (string, error) {
 // Save makes a state of the election durable.
 func (s *settler) Save(state election.State) error {
 	if err := s.store.Save(state); err != nil {
-		return fmt.Errorf("saving the election's state: %w", err)
+		return fmt.Errorf("saving the election state: %w", err)
 	}
 	s.mu.Lock()
 	s.state = state

@@ -14,7 +14,7 @@ import (
 func EndPods(ctx context.Context, log *slog.Logger) error {
 	out, _ := exec.CommandContext(ctx, "systemctl", "is-system-running").Output() // its exit code says "not running"
 	if state := strings.TrimSpace(string(out)); state != "stopping" {
-		log.Info("this server is not shutting down, so its pods go on", "systemd", state)
+		log.Info("this server is not shutting down, so its pods keep running", "systemd", state)
 		return nil
 	}
 	return host.EndPods(ctx, "/", log)

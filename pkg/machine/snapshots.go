@@ -54,7 +54,7 @@ func (s snapshots) DatabaseSize() int64 { return s.etcd.DatabaseSize() }
 func snapshotKey() (snapshot.Key, error) {
 	secret, err := os.ReadFile(layout.PKI + "/kubernetes/ca.key")
 	if err != nil {
-		return snapshot.Key{}, fmt.Errorf("only control planes have the key of snapshots; elsewhere use age and a recipient's key: %w", err)
+		return snapshot.Key{}, fmt.Errorf("only control planes have the snapshot key; on other machines, decrypt with age and your age identity: %w", err)
 	}
 	return snapshot.DeriveKey(secret)
 }
@@ -67,7 +67,7 @@ func UnpackSnapshot(file, dir string) error {
 	}
 	err = snapshot.Unpack(file, dir, key)
 	if errors.Is(err, snapshot.ErrDamaged) || errors.Is(err, snapshot.ErrTruncated) || errors.Is(err, snapshot.ErrOtherCluster) {
-		return ipc.OfKind(fmt.Errorf("%s cannot be used: %w; bootstrap snapshot --list shows other copies", file, err), bootstrap.ErrInvalid)
+		return ipc.OfKind(fmt.Errorf("cannot use %s: %w; run bootstrap snapshot --list to find other copies", file, err), bootstrap.ErrInvalid)
 	}
 	return err
 }

@@ -93,7 +93,7 @@ func readCards(hardware func() (device.Hardware, error), t *bootstrap.Traces) {
 func readBuried(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("reading whether this disk carries another server's node: %w", err)
+		return "", fmt.Errorf("checking whether this disk belongs to another server's node: %w", err)
 	}
 	return strings.TrimSpace(string(data)), nil
 }
@@ -117,7 +117,7 @@ func readInitTraces(ctx context.Context, root string, c cluster.Cluster, t *boot
 	if _, err := os.Stat(filepath.Join(root, layout.AdminConf)); err == nil {
 		t.AdminConf = true
 	} else if !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("looking for admin.conf: %w", err)
+		return fmt.Errorf("checking for admin.conf: %w", err)
 	}
 	if err := readHistory(filepath.Join(root, layout.Journal), t); err != nil {
 		return err
@@ -195,7 +195,7 @@ func readBoot() (string, error) {
 		return strings.TrimSpace(string(data)), nil
 	}
 	if !errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("reading the name of this boot: %w; remove %s, then systemctl restart muster", err, layout.Boot)
+		return "", fmt.Errorf("reading the boot ID: %w; remove %s, then run systemctl restart muster", err, layout.Boot)
 	}
 	boot := identity.NewInst()
 	return boot, durable.WriteFile(layout.Boot, []byte(boot+"\n"), 0o600)
@@ -214,7 +214,7 @@ const goStandsVersion = 1
 func writeGoStands(path, inst string, epoch uint64) error {
 	data, err := json.Marshal(goStands{Version: goStandsVersion, Inst: inst, Epoch: epoch})
 	if err != nil {
-		return fmt.Errorf("encoding that GO stands: %w", err)
+		return fmt.Errorf("encoding the GO marker: %w", err)
 	}
 	return durable.WriteFile(path, append(data, '\n'), 0o600)
 }
@@ -232,7 +232,7 @@ func readGoStands(path string) (*goStands, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading whether GO stands: %w", err)
+		return nil, fmt.Errorf("reading the GO marker: %w", err)
 	}
 	var s goStands
 	if err := json.Unmarshal(data, &s); err != nil || s.Version != goStandsVersion {

@@ -76,10 +76,10 @@ func (f turnFile) Load() (bootstrap.Turn, error) {
 		err = json.Unmarshal(data, &kept)
 	}
 	if err == nil && kept.Version != keptTurnVersion {
-		err = fmt.Errorf("it has version %d, this agent reads %d", kept.Version, keptTurnVersion)
+		err = fmt.Errorf("unsupported version %d (this agent supports %d)", kept.Version, keptTurnVersion)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return bootstrap.Turn{}, fmt.Errorf("reading %s: %w; if nothing is under way here, remove the file", f, err)
+		return bootstrap.Turn{}, fmt.Errorf("reading %s: %w; if no upkeep task is in progress on this server, remove the file", f, err)
 	}
 	return kept.Turn, nil
 }

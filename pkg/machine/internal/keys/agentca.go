@@ -25,7 +25,7 @@ func (s *Store) EnsureAgentCA() (string, error) {
 	if errCert == nil && errKey == nil {
 		ca, err := identity.ParseAuthority(cert, key)
 		if err != nil {
-			return "", fmt.Errorf("reading the agent CA made beforehand: %w (if this server never led, remove %s)", err, s.path(candidateCA))
+			return "", fmt.Errorf("reading the pre-generated agent CA: %w (if this server was never the leader, remove %s)", err, s.path(candidateCA))
 		}
 		if ca.Certificate().Subject.SerialNumber == s.specID { // otherwise it belongs to another cluster
 			return ca.Hash(), nil
@@ -53,7 +53,7 @@ func (s *Store) AgentCA() ([]byte, error) {
 	}
 	ca := s.authority()
 	if ca == nil {
-		return nil, fmt.Errorf("this server does not hold the agent CA: %w", agent.ErrNotReady)
+		return nil, fmt.Errorf("this server does not have the agent CA key: %w", agent.ErrNotReady)
 	}
 	key, err := ca.KeyPEM()
 	if err != nil {
@@ -84,14 +84,14 @@ func (s *Store) AdoptAgentCA(bundle []byte, pinned string) error {
 func splitPair(bundle []byte) (cert, key []byte, err error) {
 	block, rest := pem.Decode(bundle)
 	if block == nil {
-		return nil, nil, errors.New("the agent CA that a control plane sent is not in PEM format: journalctl -u muster there says more")
+		return nil, nil, errors.New("the agent CA received from a control plane is not PEM-encoded; see journalctl -u muster on that control plane")
 	}
 	return pem.EncodeToMemory(block), rest, nil
 }
 
 func (s *Store) adopt(ca *identity.Authority, pinned string) error {
 	if ca.Hash() != pinned {
-		return fmt.Errorf("the agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
+		return fmt.Errorf("the agent CA has hash %s, but the decree pins %s", ca.Hash(), pinned)
 	}
 	key, err := ca.KeyPEM()
 	if err != nil {
@@ -122,14 +122,14 @@ func (s *Store) CanSign() bool { return s.authority() != nil }
 func (s *Store) Lead(pinned string) error {
 	if ca := s.authority(); ca != nil {
 		if ca.Hash() != pinned {
-			return fmt.Errorf("this server's agent CA has the hash %s, the decree pins %s", ca.Hash(), pinned)
+			return fmt.Errorf("this server's agent CA has hash %s, but the decree pins %s", ca.Hash(), pinned)
 		}
 		return nil
 	}
 	cert, errCert := os.ReadFile(s.path(candidateCA))
 	key, errKey := os.ReadFile(s.path(candidateCAKey))
 	if err := errors.Join(errCert, errKey); err != nil {
-		return fmt.Errorf("reading the agent CA made beforehand: %w", err)
+		return fmt.Errorf("reading the pre-generated agent CA: %w", err)
 	}
 	ca, err := identity.ParseAuthority(cert, key)
 	if err != nil {

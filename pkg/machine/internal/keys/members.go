@@ -27,7 +27,7 @@ func ReadMemberKeys(dir string) (identity.MemberKeys, error) {
 	}
 	keys, unread := identity.ParseMemberKeys(data)
 	if err == nil && unread != nil {
-		err = fmt.Errorf("%s: %w (remove it and %s, and restart muster.service: this server enrols again)", path, unread, LeafFile)
+		err = fmt.Errorf("%s: %w (to enrol again, remove this file and %s, then restart muster.service)", path, unread, LeafFile)
 	}
 	return keys, err
 }
@@ -78,7 +78,7 @@ func (s *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, e
 	keys, unread := identity.ParseMemberKeys(data)
 	switch {
 	case err != nil || unread != nil || !keys.Continues(own, pinned):
-		return own, errors.Join(errors.New("the agent CAs offered do not follow from those that this server knows: another cluster answered, or a control plane that was removed"), err, unread)
+		return own, errors.Join(errors.New("the offered agent CAs do not chain to this server's: the response came from another cluster, or from a removed control plane"), err, unread)
 	case keys.State.CA == own.State.CA:
 		return own, nil
 	}
@@ -94,7 +94,7 @@ func (k Members) Advance(state member.KeyState) error {
 	defer k.changing.Unlock()
 	own, ca := k.MemberKeys(), k.authority()
 	if ca == nil || state.Compare(own.State) <= 0 {
-		return fmt.Errorf("this server does not hold the agent CA, or its keys have changed meanwhile: %w", agent.ErrNotReady)
+		return fmt.Errorf("this server does not have the agent CA key, or its keys were changed concurrently: %w", agent.ErrNotReady)
 	}
 	decision, err := k.lastRestore()
 	if err != nil {
@@ -111,7 +111,7 @@ func (k Members) Advance(state member.KeyState) error {
 func (k Members) Export(controlPlane bool) ([]byte, error) {
 	own := k.MemberKeys()
 	if own.State.Serial == 0 || controlPlane && own.State.CA > 0 && own.CAKeys == nil {
-		return nil, fmt.Errorf("this control plane has not got all keys yet: %w", agent.ErrNotReady)
+		return nil, fmt.Errorf("this control plane has not received all keys yet: %w", agent.ErrNotReady)
 	}
 	return own.Marshal(controlPlane)
 }
@@ -126,7 +126,7 @@ func (k Members) Import(data []byte) error {
 	case err != nil || unread != nil || keys.State.Compare(own.State) <= 0:
 		return errors.Join(err, unread)
 	case first == nil || !keys.Continues(own, identity.Hash(first)):
-		return errors.New("the keys that a control plane sent do not follow from those of this server")
+		return errors.New("the keys received from a control plane do not chain to this server's keys")
 	}
 	return k.store(keys)
 }

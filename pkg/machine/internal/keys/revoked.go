@@ -40,18 +40,18 @@ func (r *Revocations) read() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("looking for the revoked instances: %w", err)
+		return fmt.Errorf("checking the revocation list: %w", err)
 	}
 	if r.seen != nil && os.SameFile(r.seen, info) && r.seen.ModTime().Equal(info.ModTime()) && r.seen.Size() == info.Size() {
 		return nil
 	}
 	data, err := os.ReadFile(r.path)
 	if err != nil {
-		return fmt.Errorf("reading the revoked instances: %w", err)
+		return fmt.Errorf("reading the revocation list: %w", err)
 	}
 	revoked, err := revocation.Parse(data)
 	if err != nil {
-		return fmt.Errorf("%s: %w (remove it: it is restored from the directory)", r.path, err)
+		return fmt.Errorf("%s: %w (remove it, and it will be recreated from the directory)", r.path, err)
 	}
 	r.seen = info
 	for _, entry := range revoked {
@@ -79,7 +79,7 @@ func (r *Revocations) Watch(ctx context.Context, forget func()) error {
 			lastError = ""
 		} else if err.Error() != lastError {
 			lastError = err.Error()
-			r.log.Warn("the list of revoked instances stays as it was", "error", err)
+			r.log.Warn("cannot reload the revocation list; keeping the previous one", "error", err)
 		}
 		if now := len(r.list.Insts()); now != before {
 			before = now

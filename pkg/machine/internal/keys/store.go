@@ -91,7 +91,7 @@ func (s *Store) Revocations() *Revocations { return s.revoked }
 // load reads the stored agent certificate and, on control planes, the agent CA.
 func (s *Store) load() error {
 	if err := os.MkdirAll(s.dir, 0o700); err != nil {
-		return fmt.Errorf("making the directory of keys: %w", err)
+		return fmt.Errorf("creating the key directory: %w", err)
 	}
 	root, ca, err := s.readAgentCA()
 	if err != nil || ca == nil {
@@ -108,7 +108,7 @@ func (s *Store) load() error {
 	key, _ := os.ReadFile(s.path(AgentCAKeyFile)) // a worker has none
 	if root, key = s.keys.Over(root, key); key != nil {
 		if s.ca, err = identity.ParseAuthority(root, key); err != nil {
-			return fmt.Errorf("reading the agent CA in %s: %w (remove %s; another control plane signs meanwhile)", s.dir, err, AgentCAKeyFile)
+			return fmt.Errorf("reading the agent CA in %s: %w (remove %s; other control planes can sign certificates in the meantime)", s.dir, err, AgentCAKeyFile)
 		}
 	}
 	return s.loadLeaf(root)
@@ -162,7 +162,7 @@ func (s *Store) loadLeaf(root []byte) error {
 func (s *Store) remove(names ...string) error {
 	for _, name := range names {
 		if err := os.Remove(s.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("removing keys of a former life: %w", err)
+			return fmt.Errorf("removing obsolete keys: %w", err)
 		}
 	}
 	return nil
@@ -181,7 +181,7 @@ func (s *Store) KeyOf(csr []byte) (string, error) { return identity.RequestKey(c
 func (s *Store) Sign(from agent.Caller, csr []byte) (agent.Enrolment, error) {
 	ca := s.authority()
 	if ca == nil {
-		return agent.Enrolment{}, fmt.Errorf("this server does not hold the agent CA: %w", agent.ErrNotReady)
+		return agent.Enrolment{}, fmt.Errorf("this server does not have the agent CA key: %w", agent.ErrNotReady)
 	}
 	var ips []netip.Addr
 	if from.Address.IsValid() {
@@ -206,7 +206,7 @@ func (s *Store) CSR() ([]byte, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("making this server's key: %w", err)
+		return nil, fmt.Errorf("generating this server's key: %w", err)
 	}
 	return identity.Request(key)
 }
@@ -218,7 +218,7 @@ func (s *Store) Install(e agent.Enrolment, pinned string) error {
 		return err
 	}
 	if got := identity.Hash(ca); got != pinned {
-		return fmt.Errorf("the agent CA offered has the hash %s, the decree pins %s: another cluster answered", got, pinned)
+		return fmt.Errorf("the offered agent CA has hash %s, but the decree pins %s: the response came from another cluster", got, pinned)
 	}
 	key, err := os.ReadFile(s.path(LeafKeyFile))
 	if err != nil {
@@ -283,7 +283,7 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 	key := s.seal
 	s.mu.Unlock()
 	if key == nil {
-		return nil, errors.New("nothing was asked for")
+		return nil, errors.New("cannot decrypt: this server has not requested any keys")
 	}
 	return key.Open(sealInfo, sealed)
 }

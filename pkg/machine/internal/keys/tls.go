@@ -90,7 +90,7 @@ func InstanceOf(cs tls.ConnectionState) (string, error) {
 func (s *Store) RequireCurrentCA(identify rpc.Identify) rpc.Identify {
 	return func(cs tls.ConnectionState) (agent.Caller, error) {
 		if ring := s.ring(); ring == nil || !ring.Believes(cs) {
-			return agent.Caller{}, errors.New("the caller's certificate is of an agent CA that was replaced")
+			return agent.Caller{}, errors.New("the caller's certificate was issued by an agent CA that has been replaced")
 		}
 		return identify(cs)
 	}

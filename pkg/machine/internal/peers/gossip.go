@@ -71,7 +71,7 @@ func newGroup(inst string, address netip.Addr, log *slog.Logger) *Group {
 // conflict is called for every instance that gossip sees at two addresses. Only those two servers
 // stop voting; otherwise one copied disk would block the whole cluster.
 func (g *Group) conflict(c gossip.Conflict) {
-	g.log.Warn("one instance answers at two addresses: a disk was copied, or a server came back at another address",
+	g.log.Warn("the same instance is responding at two addresses: a disk was cloned, or a server restarted with a different address",
 		"inst", c.Inst, "address", c.Addresses[0], "other", c.Addresses[1])
 	if c.Inst != g.inst {
 		return
@@ -94,7 +94,7 @@ func (g *Group) copyAt(peers []gossip.Peer) netip.Addr {
 	defer g.mu.Unlock()
 	for _, p := range peers {
 		if p.Inst != g.inst && p.Address == g.duplicate {
-			g.log.Info("the copy of this server's disk is no more: another instance answers at its address, so this one votes again", "address", g.duplicate, "inst", p.Inst)
+			g.log.Info("the clone of this server is gone: a different instance now has its address, so this server resumes voting", "address", g.duplicate, "inst", p.Inst)
 			g.duplicate = netip.Addr{}
 		}
 	}

@@ -50,7 +50,7 @@ const apiTimeout = 10 * time.Second
 func linkPrefixes() ([]netip.Prefix, error) {
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return nil, fmt.Errorf("reading the addresses: %w", err)
+		return nil, fmt.Errorf("listing interface addresses: %w", err)
 	}
 	var out []netip.Prefix
 	for _, a := range addrs {

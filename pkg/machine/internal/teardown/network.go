@@ -59,10 +59,10 @@ func (r NetworkRemains) Lines() []string { return slices.Concat(r.withdrawLines(
 func (r NetworkRemains) withdrawLines() []string {
 	var out []string
 	if r.speakerRunning {
-		out = append(out, fmt.Sprintf("stop %s, which withdraws what it announces", layout.UnitAnnounce))
+		out = append(out, fmt.Sprintf("stop %s, which withdraws its BGP routes", layout.UnitAnnounce))
 	}
 	if r.kubeVIP {
-		out = append(out, "remove the kube-vip pod, which withdraws what it announces")
+		out = append(out, "remove the kube-vip pod, which withdraws its BGP routes")
 	}
 	return out
 }
@@ -76,7 +76,7 @@ func (r NetworkRemains) clearLines() []string {
 		out = append(out, fmt.Sprintf("remove %s on lo, which kube-vip added", r.kubeVIPAddress))
 	}
 	if r.hasFirewall {
-		out = append(out, fmt.Sprintf("remove the firewall, the table inet %s of nftables", firewall.Table))
+		out = append(out, fmt.Sprintf("remove the firewall (nftables table inet %s)", firewall.Table))
 	}
 	return out
 }
@@ -91,7 +91,7 @@ func (r NetworkReset) Look(ctx context.Context, log *slog.Logger) (NetworkRemain
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return have, fmt.Errorf("looking for kube-vip: %w", err)
+		return have, fmt.Errorf("reading the kube-vip manifest: %w", err)
 	default:
 		var a netip.Addr
 		if a, have.kubeVIP = speakers.KubeVIPAddress(manifest); have.kubeVIP {
@@ -184,7 +184,7 @@ func stopAnnounce(ctx context.Context) error {
 		return err
 	}
 	if _, err := announce.NewClient(layout.AnnounceSock).Status(ctx); err == nil {
-		return fmt.Errorf("something other than %s answers at %s: stop it first", layout.UnitAnnounce, layout.AnnounceSock)
+		return fmt.Errorf("a process other than %s is listening on %s; stop it first", layout.UnitAnnounce, layout.AnnounceSock)
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ func (r Reset) findNode(ctx context.Context) (Remains, error) {
 	for _, dir := range resetEmpties {
 		entries, err := os.ReadDir(r.path(dir))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return out, fmt.Errorf("looking for what a former life left: %w", err)
+			return out, fmt.Errorf("checking for files from a previous installation: %w", err)
 		}
 		if len(entries) > 0 {
 			out.nonEmpty = append(out.nonEmpty, dir)
@@ -129,7 +129,7 @@ func (r Reset) findNode(ctx context.Context) (Remains, error) {
 func (r Reset) pathsToRemove() ([]string, error) {
 	marks, err := filepath.Glob(r.path(layout.Directory + "-*.made"))
 	if err != nil {
-		return nil, fmt.Errorf("looking for what a former life left: %w", err)
+		return nil, fmt.Errorf("checking for files from a previous installation: %w", err)
 	}
 	out := slices.Clone(resetRemoves)
 	for _, mark := range marks {
@@ -162,7 +162,7 @@ func (r Remains) nodeLines() []string {
 	if !r.node {
 		return nil
 	}
-	return []string{"run kubeadm reset, which stops the pods and, if its API server answers, removes this server's etcd member"}
+	return []string{"run kubeadm reset, which stops the pods and, if the API server is reachable, removes this server's etcd member"}
 }
 
 func (r Remains) diskLines() []string {
@@ -174,7 +174,7 @@ func (r Remains) diskLines() []string {
 		out = append(out, "remove "+path)
 	}
 	if r.hasElectionState {
-		out = append(out, "remove "+layout.Elect+", this server's vote and instance")
+		out = append(out, "remove "+layout.Elect+" (this server's vote and instance ID)")
 	}
 	return out
 }
@@ -232,7 +232,7 @@ func ClearDisk(ctx context.Context, r Reset) error {
 	}
 	for _, path := range removes {
 		if err := os.RemoveAll(r.path(path)); err != nil {
-			return fmt.Errorf("removing what a former life left: %w", err)
+			return fmt.Errorf("removing files from a previous installation: %w", err)
 		}
 	}
 	if err := durable.Flush(r.path(layout.State)); err != nil {
@@ -251,7 +251,7 @@ func (r Reset) empty(dir string) error {
 	}
 	for _, e := range entries {
 		if err := os.RemoveAll(filepath.Join(r.path(dir), e.Name())); err != nil {
-			return fmt.Errorf("emptying %s: %w (a mount below it? findmnt -R %s)", dir, err, dir)
+			return fmt.Errorf("emptying %s: %w (check for mounts with findmnt -R %s)", dir, err, dir)
 		}
 	}
 	return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-var updateExamples = flag.Bool("update-examples", false, "write what commands in the documents print anew")
+var updateExamples = flag.Bool("update-examples", false, "update the command output in the documents")
 
 // documents are the pages that people read.
 func documents(t *testing.T) []string {
@@ -51,8 +51,24 @@ func blocksOf(document string) []block {
 	return out
 }
 
-// looks are taken at what the examples of a page left in their directory.
-var looks = map[string]func(t *testing.T, dir string){"../docs/user-data.md": lookAtUserData, "../docs/lab-metadata.md": lookAtLab}
+// looks check the files that a page's examples leave in their directory.
+var looks = map[string]func(t *testing.T, dir string){
+	"../docs/guide.md":        checkGuideJoinPolicy,
+	"../docs/user-data.md":    lookAtUserData,
+	"../docs/lab-metadata.md": lookAtLab,
+}
+
+// checkGuideJoinPolicy checks the guide's promise that the user-data alone stops admitting
+// servers. Comparing the output is not enough, because -update-examples rewrites it.
+func checkGuideJoinPolicy(t *testing.T, dir string) {
+	c, problems := cluster.Parse("cluster.yaml", []byte(content(t, dir, "cluster.yaml")))
+	if err := cluster.Err(problems); err != nil {
+		t.Fatal(err)
+	}
+	if by := c.Spec.Servers.Enrol.By; by != cluster.EnrolKnown {
+		t.Errorf("spec.servers.enrol.by is %q, want %q", by, cluster.EnrolKnown)
+	}
+}
 
 // standins are programs in the place of those that need a service.
 const standins = "testdata/standins"

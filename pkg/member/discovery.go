@@ -20,6 +20,9 @@ type Way struct {
 	// Resting is why it makes no further attempt now, a sentence.
 	Resting string `json:"resting,omitempty"`
 	Found   int    `json:"found"` // addresses that it found so far
+	// Read these with IsFailing and IsPaused.
+	Failing bool `json:"failing,omitempty"`
+	Paused  bool `json:"paused,omitempty"`
 }
 
 // Found is one address that discovery found, or that gossip has as a member's.

@@ -25,6 +25,11 @@ type Check struct {
 	Text   string    `json:"text"`             // what was found
 	Remedy string    `json:"remedy,omitempty"` // what follows from it and what to do, in sentences
 	Since  time.Time `json:"since,omitzero"`   // when the agent first saw it fail
+	// Code and Runbook are set unless the check passed: see WithCode.
+	Code    Code   `json:"code,omitempty"`
+	Runbook string `json:"runbook,omitempty"`
+	// Skipped is set, with the state ok, if the check does not apply to this server.
+	Skipped bool `json:"skipped,omitempty"`
 }
 
 // States of a check.
@@ -51,9 +56,9 @@ const (
 // Doing is what a server with this status does.
 func (s Status) Doing() string {
 	switch u := s.Upkeep; {
-	case s.Restore != "":
+	case s.States().Restoring:
 		return DoingRestore
-	case s.Etcd != "":
+	case s.States().EtcdRejoining:
 		return DoingRejoin
 	case u.State == UpkeepRunning:
 		return string(u.Task)

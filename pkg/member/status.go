@@ -12,6 +12,8 @@ type Status struct {
 	Time    time.Time `json:"time,omitzero"`     // the server's clock when it answered
 	Waiting string    `json:"waiting,omitempty"` // what it waits for, why, and what the operator may do
 	Problem string    `json:"problem,omitempty"` // the last error, a sentence
+	// Reported are the states that the agent has set. Read them with States: older agents set none.
+	Reported States `json:"states,omitzero"`
 	// Preparation is how far this server's own preparation is.
 	Preparation Preparation `json:"preparation,omitzero"`
 	// NodeCA is the CA of the Kubernetes node on this server, if there is one.
@@ -169,7 +171,8 @@ const (
 // PeerStatus is one BGP session.
 type PeerStatus struct {
 	Address netip.Addr `json:"address"`
-	State   string     `json:"state"`            // established, active, …
-	Since   time.Time  `json:"since,omitzero"`   // it is up, or down, by that server's clock
-	Reason  string     `json:"reason,omitempty"` // why it is down, a sentence
+	State   string     `json:"state"`             // established, active, …
+	Since   time.Time  `json:"since,omitzero"`    // it is up, or down, by that server's clock
+	Reason  string     `json:"reason,omitempty"`  // why it is down, a sentence
+	Pending bool       `json:"pending,omitempty"` // read it with IsPending
 }

@@ -5,56 +5,15 @@
 package metrics
 
 import (
-	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/member"
 )
-
-// Counted maps messages of the journal to the series that counts them, so that the two agree.
-var Counted = map[string][2]string{
-	"route added":         {"repairs", "route"},
-	"address added to lo": {"repairs", "address"},
-	"firewall written":    {"repairs", "firewall"},
-	"this server's node was deleted from Kubernetes and is created again": {"repairs", "node"},
-	"enrolment refused":           {"refusals", "key"},
-	"a server waits for approval": {"refusals", "door"},
-}
-
-// Counts is a handler that counts those messages, and passes all on.
-type Counts struct {
-	slog.Handler
-	of map[string]*atomic.Int64
-}
-
-// Count puts one before another.
-func Count(next slog.Handler) Counts {
-	c := Counts{next, map[string]*atomic.Int64{}}
-	for message := range Counted {
-		c.of[message] = new(atomic.Int64)
-	}
-	return c
-}
-
-// Handle implements slog.Handler.
-func (c Counts) Handle(ctx context.Context, r slog.Record) error {
-	if n := c.of[r.Message]; n != nil {
-		n.Add(1)
-	}
-	return c.Handler.Handle(ctx, r)
-}
-
-// WithAttrs implements slog.Handler.
-func (c Counts) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return Counts{c.Handler.WithAttrs(attrs), c.of}
-}
 
 // series are the values of one metric, by their labels.
 type series map[string]int64
@@ -105,41 +64,41 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	for _, kind := range causes {
 		problems[labels("kind", kind)] = 1
 	}
-	for message, as := range Counted {
-		counted[as[0]][labels("what", as[1])] = counts.of[message].Load()
+	for c, n := range counts.totals {
+		counted[c[0]][labels("what", c[1])] = n.Load()
 	}
-	write("info", "This server, and what it runs.", series{labels("name", s.Name, "role", string(s.Role), "agent", s.Agent.SHA256, "kubelet", s.Upkeep.Kubelet): 1})
-	write("phase", "The phase that this server is in.", series{labels("phase", string(s.Phase)): 1})
-	write("phase_start_timestamp_seconds", "When that phase began.", moment(s.Since))
-	write("votes", "Founding servers in sight.", one(s.Decree.Votes))
-	write("quorum", "Votes that the first decision needs.", one(s.Decree.Quorum))
+	write("info", "Name, role, agent hash and kubelet version of this server.", series{labels("name", s.Name, "role", string(s.Role), "agent", s.Agent.SHA256, "kubelet", s.Upkeep.Kubelet): 1})
+	write("phase", "Current phase of this server.", series{labels("phase", string(s.Phase)): 1})
+	write("phase_start_timestamp_seconds", "Time when the current phase began.", moment(s.Since))
+	write("votes", "Number of reachable founding servers.", one(s.Decree.Votes))
+	write("quorum", "Number of votes required to form the cluster.", one(s.Decree.Quorum))
 	upkeep := series{}
 	if u := s.Upkeep; u.Task != "" {
 		upkeep[labels("task", string(u.Task), "state", u.State)] = u.Since.Unix()
 	}
-	write("upkeep_state_timestamp_seconds", "When this server's upkeep task entered its state.", upkeep)
-	write("upgrade_rolled_back", "Whether this server rolled back an upgrade of Kubernetes or of the agent.", series{
+	write("upkeep_state_timestamp_seconds", "Time when this server's upkeep task entered its current state.", upkeep)
+	write("upgrade_rolled_back", "Whether this server rolled back a Kubernetes or agent upgrade.", series{
 		labels("component", "kubernetes"): is(s.Upkeep.State == member.UpkeepRolledBack), labels("component", "agent"): is(s.Agent.State == member.AgentReturned),
 	})
-	write("spec_revision", "The revision of the spec that this server runs by.", one(s.Spec.Revision))
-	write("bgp_session_up", "Whether the session to a router is established.", sessions)
-	write("elastic_ip_held", "Elastic IPs on lo.", held)
+	write("spec_revision", "Active spec revision on this server.", one(s.Spec.Revision))
+	write("bgp_session_up", "Whether the BGP session to a router is established.", sessions)
+	write("elastic_ip_held", "Elastic IPs assigned to this server's loopback interface.", held)
 	if v := s.Network.Services; v != nil {
-		write("service_addresses_announced", "Addresses of Services that this server announces.", one(v.Announced))
+		write("service_addresses_announced", "Number of Service addresses that this server announces.", one(v.Announced))
 	}
-	write("certificate_expiry_timestamp_seconds", "When the first certificate of Kubernetes ends.", moment(s.Certificates.End))
-	write("ca_expiry_timestamp_seconds", "When the first CA of Kubernetes ends.", moment(s.Certificates.CAEnd))
-	write("snapshot_timestamp_seconds", "When the newest snapshot on this server was saved.", moment(s.Snapshots.Newest.Time))
-	write("drain_blocked_timestamp_seconds", "When a blocked drain of this node last made progress. Absent if no drain is blocked.", moment(s.Drain.Since))
-	write("snapshot_upload_failing", "Whether this server's uploads of snapshots to S3 are failing.", one(is(!s.Snapshots.UploadFailingSince.IsZero())))
+	write("certificate_expiry_timestamp_seconds", "Earliest expiry time of this server's Kubernetes certificates.", moment(s.Certificates.End))
+	write("ca_expiry_timestamp_seconds", "Earliest expiry time of the Kubernetes CAs.", moment(s.Certificates.CAEnd))
+	write("snapshot_timestamp_seconds", "Time when the newest etcd snapshot on this server was saved.", moment(s.Snapshots.Newest.Time))
+	write("drain_blocked_timestamp_seconds", "Time when a blocked drain of this node last made progress. Absent if no drain is blocked.", moment(s.Drain.Since))
+	write("snapshot_upload_failing", "Whether this server's snapshot uploads to S3 are failing.", one(is(!s.Snapshots.UploadFailingSince.IsZero())))
 	if h := s.Health; h != nil && h.Etcd != nil && h.Etcd.Size > 0 {
-		write("etcd_size_bytes", "Size of the database file of this server's etcd member.", one(h.Etcd.Size))
-		write("etcd_size_in_use_bytes", "The part of that file that holds data.", one(h.Etcd.SizeInUse))
-		write("etcd_quota_bytes", "The size at which etcd refuses writes; 0 without a quota.", one(h.Etcd.Quota))
+		write("etcd_size_bytes", "Size of the etcd database file on this server.", one(h.Etcd.Size))
+		write("etcd_size_in_use_bytes", "Bytes in use in the etcd database file.", one(h.Etcd.SizeInUse))
+		write("etcd_quota_bytes", "Database size at which etcd rejects writes, or 0 if there is no quota.", one(h.Etcd.Quota))
 	}
-	write("check_failing", "Checks of this server that fail.", failing)
-	write("problem", "Causes in the diagnosis, while something seems wrong from this server.", problems)
-	write("repairs_total", "Times that the agent has set what was missing, the first time included.", counted["repairs"])
-	write("refusals_total", "Servers that were refused for another key, or began to wait at the door.", counted["refusals"])
+	write("check_failing", "Checks that are failing on this server.", failing)
+	write("problem", "Diagnosed cluster problems, by kind. Reported only while this server detects a fault.", problems)
+	write("repairs_total", "Number of times the agent created a missing route, address, firewall table or node, including the initial setup.", counted["repairs"])
+	write("refusals_total", "Number of enrolments rejected for a key mismatch, and of join requests held for approval.", counted["refusals"])
 	return b.String()
 }

@@ -20,7 +20,7 @@ import (
 
 func example() string {
 	counts := Count(slog.NewTextHandler(new(strings.Builder), nil))
-	slog.New(counts).With("a", "b").Info("route added")
+	slog.New(counts).With("a", "b").Info("any message", "event", RouteAdded)
 	day := time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC)
 	s := member.Status{Member: member.Member{Name: "cp\"1\n", Role: member.ControlPlane, Phase: member.Ready}, Since: day, Decree: member.Decree{Votes: 5, Quorum: 4}}
 	s.Upkeep = member.UpkeepStatus{Task: member.TaskUpgrade, State: member.UpkeepRolledBack, Since: day}
@@ -36,14 +36,6 @@ func example() string {
 }
 
 func TestText(t *testing.T) { golden.Compare(t, "testdata/metrics.golden", example()) }
-
-func TestCountedMessagesExist(t *testing.T) {
-	for message := range Counted {
-		if exec.Command("grep", "-rqF", "--include=*.go", "--exclude-dir=metrics", `("`+message+`"`, "..").Run() != nil {
-			t.Errorf("nobody logs %q", message)
-		}
-	}
-}
 
 // Rules and dashboard name only metrics that exist, and with make check-pages promtool reads all three.
 func TestMonitoring(t *testing.T) {

@@ -18,6 +18,9 @@ type Cause struct {
 	Kind    Kind     `json:"kind"`
 	Text    string   `json:"text"` // what, who and since when, what still works, and what to do
 	Servers []string `json:"servers,omitempty"`
+	// Code is the kind, or a more specific code where one kind covers problems with different remedies.
+	Code    member.Code `json:"code,omitempty"`
+	Runbook string      `json:"runbook,omitempty"` // the entry for the code
 }
 
 // Kind is what programs go by: one of these, or the name of a check that fails.
@@ -43,6 +46,17 @@ const (
 	Stuck          Kind = "stuck"
 )
 
+// Codes that are more specific than their kind.
+const (
+	codeClockSkew            member.Code = "clock-skew"
+	codeDirectoryNoMajority  member.Code = "directory-no-majority"
+	codeDirectoryUnavailable member.Code = "directory-unavailable"
+	codeAllRoutersDown       member.Code = "all-routers-down"
+	codeRouterDown           member.Code = "router-down"
+	codeSessionDown          member.Code = "router-sessions" // the same as the check's
+	codeStopped              member.Code = "stopped"
+)
+
 // diagnosis is one on its way.
 type diagnosis struct {
 	causes    []Cause
@@ -63,9 +77,9 @@ func Of(servers []member.Status, listed bool) []Cause {
 	}
 	d.doubles(servers)
 	d.machines(planes)
-	d.add(Clock, nil, clocks(servers))
+	d.clocks(servers)
 	restoring := false
-	for _, s := range where(servers, func(s member.Status) bool { return s.Restore != "" }) {
+	for _, s := range where(servers, func(s member.Status) bool { return s.States().Restoring }) {
 		restoring = restoring || s.Role != member.Worker
 		d.add(Restore, []member.Status{s}, s.Name+": "+s.Restore)
 	}
@@ -82,7 +96,7 @@ func Of(servers []member.Status, listed bool) []Cause {
 	d.routers(servers)
 	if before := len(d.causes); !restoring && len(silent) < len(planes) {
 		if d.checks(planes, "directory"); !listed && len(d.causes) == before {
-			d.add(Directory, nil, directory(planes, silent))
+			d.directory(planes, silent)
 		}
 	}
 	d.checks(servers, "default-route", "forwarding", "connection-table")
@@ -105,11 +119,13 @@ func Explains(causes []Cause, server string) bool {
 // leavesRest are kinds that are about one part of a server, so its other faults are named, too.
 var leavesRest = []Kind{Routers, Directory, Firewall, "speaker", "controller-manager", "scheduler", "pod-dns", "dns", "metadata"}
 
+// add records a cause whose code is its kind.
 func (d *diagnosis) add(k Kind, about []member.Status, text string) {
-	if text == "" {
-		return
-	}
-	c := Cause{Kind: k, Text: text}
+	d.addCoded(k, member.Code(k), about, text)
+}
+
+func (d *diagnosis) addCoded(k Kind, code member.Code, about []member.Status, text string) {
+	c := Cause{Kind: k, Text: text, Code: code, Runbook: code.Runbook()}
 	for _, s := range about {
 		c.Servers = append(c.Servers, s.Name)
 		d.explained[s.Name] = d.explained[s.Name] || !slices.Contains(leavesRest, k)
@@ -137,3 +153,5 @@ func names(servers []member.Status) string {
 }
 
 func moment(t time.Time) string { return t.UTC().Format("Jan 2 15:04:05 UTC") }
+
+func firstSeen(t time.Time) string { return "(first seen " + moment(t) + ")" }

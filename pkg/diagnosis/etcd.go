@@ -18,20 +18,21 @@ func (d *diagnosis) controlPlane(planes, silent []member.Status) {
 			return // nothing is known of etcd
 		}
 		d.down = true
-		d.add(NoControlPlane, silent, fmt.Sprintf("All control planes are off, or cut off, or their agents are stopped: %s. %s First power them on. If they are gone for good, run bootstrap restore on a new server.", absent(silent), stillWorks))
+		d.add(NoControlPlane, silent, fmt.Sprintf("No control plane is reachable: %s. They are powered off or disconnected, or their agents are stopped. %s Power them on first. If they are permanently lost, run bootstrap restore on a new server.", absent(silent), stillWorks))
 		return
 	}
-	text := majority(planes)
+	text, lost := quorumLost(planes)
 	upgrading := len(planes) < 3 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Upkeep.State == member.UpkeepRunning })
-	if d.down = text != ""; d.down && !upgrading { // fewer than three have none while one restarts
+	if d.down = lost; d.down && !upgrading { // fewer than three have none while one restarts
 		d.add(NoMajority, silent, text)
 	}
 	if slices.ContainsFunc(planes, func(s member.Status) bool { return etcdOf(s).Full }) {
 		d.down = true
-		d.add(EtcdFull, nil, `etcd has no space, so Kubernetes accepts no changes. `+stillWorks+` See docs/runbook.md, "etcd is full".`)
+		d.add(EtcdFull, nil, `etcd is out of space, so Kubernetes accepts no changes. `+stillWorks+` See docs/runbook.md, "etcd is full".`)
 	}
-	text, named := degraded(planes, func(s member.Status) bool { return d.explained[s.Name] })
-	d.add(Degraded, named, text)
+	if text, named := degraded(planes, func(s member.Status) bool { return d.explained[s.Name] }); len(named) > 0 {
+		d.add(Degraded, named, text)
+	}
 	if !d.down {
 		d.leaderless(planes)
 	}
@@ -51,7 +52,7 @@ func (d *diagnosis) quota(planes []member.Status) {
 	e := etcdOf(fullest)
 	remedy := "Delete objects or raise the quota"
 	if !etcdsize.NearQuota(e.SizeInUse, e.Quota) {
-		remedy = "Defragment it, unless upkeep is about to"
+		remedy = "Defragment it, unless upkeep has already scheduled that"
 	}
 	d.add(EtcdNearQuota, nil, fmt.Sprintf(`%s: etcd's database is at %d %% of its quota (%d of %d MiB, %d MiB in use). At 100 %% Kubernetes accepts no changes. %s: see docs/runbook.md, "etcd is full".`,
 		fullest.Name, percent(fullest), e.Size>>20, e.Quota>>20, e.SizeInUse>>20, remedy))
@@ -64,16 +65,16 @@ func (d *diagnosis) leaderless(planes []member.Status) {
 		c, fails := failing(s, "api-server")
 		return fails && s.Time.Sub(c.Since) > 2*time.Second && s.Health.Etcd != nil && !etcdOf(s).Down && !etcdOf(s).Leader && !d.explained[s.Name] && !busy(s)
 	})
-	remedy := "Open tcp port 2380 between all control planes"
+	remedy := "Open TCP port 2380 between all control planes"
 	if len(planes) == 1 {
-		remedy = "It is the only member, so look for a slow disk or a busy processor"
+		remedy = "This is the only member, so check for a slow disk or high CPU load"
 	}
 	if len(without) > 0 {
-		d.add(Leaderless, without, fmt.Sprintf("%s: etcd runs, but has no leader or hangs, so the API server there does not work. %s; crictl logs $(crictl ps -aql --name etcd) says more.", names(without), remedy))
+		d.add(Leaderless, without, fmt.Sprintf("%s: etcd is running but has no leader or is not responding, so the local API server is unavailable. %s, and see crictl logs $(crictl ps -aql --name etcd).", names(without), remedy))
 	}
 }
 
-const stillWorks = "Pods on the servers that are on keep running, and so do their Services."
+const stillWorks = "Running pods and their Services are not affected."
 
 func etcdOf(s member.Status) member.EtcdStatus {
 	if s.Health == nil || s.Health.Etcd == nil {
@@ -82,14 +83,15 @@ func etcdOf(s member.Status) member.EtcdStatus {
 	return *s.Health.Etcd
 }
 
-// majority says that too few members of etcd run, by its own list where one of them answers.
-func majority(planes []member.Status) string {
+// quorumLost reports whether too few etcd members are running. It uses etcd's own member list if
+// any member responds.
+func quorumLost(planes []member.Status) (text string, lost bool) {
 	var newest member.EtcdStatus
 	known := false
 	for _, s := range planes {
 		e := etcdOf(s)
 		if e.Leader {
-			return ""
+			return "", false
 		}
 		if known = known || s.Health != nil && s.Health.Etcd != nil; e.Index > newest.Index {
 			newest = e
@@ -108,13 +110,13 @@ func majority(planes []member.Status) string {
 	missing := slices.DeleteFunc(slices.Clone(voters), func(s member.Status) bool { return !s.Time.IsZero() && !etcdOf(s).Down })
 	on, need := len(voters)-len(missing), len(voters)/2+1
 	if !known || on >= need {
-		return ""
+		return "", false
 	}
-	first := fmt.Sprintf("First power %d of them on", need-on)
+	first := fmt.Sprintf("Power on at least %d of them", need-on)
 	if slices.ContainsFunc(missing, func(s member.Status) bool { return etcdOf(s).Down }) {
-		first = fmt.Sprintf("First get %d of them to run (crictl ps -a and journalctl -u kubelet say why an etcd does not)", need-on)
+		first = fmt.Sprintf("Bring at least %d of them back (if etcd does not start, see crictl ps -a and journalctl -u kubelet)", need-on)
 	}
-	return fmt.Sprintf("etcd has %d of %d members and needs %d, so kubectl gets no answer: %s. %s %s. If they are gone for good, run bootstrap restore on a control plane.", on, len(voters), need, absent(missing), stillWorks, first)
+	return fmt.Sprintf("etcd has %d of %d members and needs %d, so the Kubernetes API is unavailable: %s. %s %s. If they are permanently lost, run bootstrap restore on a control plane.", on, len(voters), need, absent(missing), stillWorks, first), true
 }
 
 // degraded names the control planes that an etcd with a leader does without. A silent one that
@@ -132,13 +134,13 @@ func degraded(planes []member.Status, explained func(member.Status) bool) (text 
 		switch {
 		case explained(s):
 		case s.Time.IsZero() && !votes:
-			missing = append(missing, fmt.Sprintf("%s: if it is off, power it on, or run bootstrap replace %s.", absence(s), s.Name))
-		case s.Etcd != "":
-			missing = append(missing, s.Name+" is joining it anew; if that takes over two minutes, its own line says why.")
+			missing = append(missing, fmt.Sprintf("%s: power it on, or run bootstrap replace %s.", absence(s), s.Name))
+		case s.States().EtcdRejoining:
+			missing = append(missing, s.Name+" is rejoining etcd; if this takes more than two minutes, see its line in bootstrap status.")
 		case !votes && s.Phase == member.Ready:
-			missing = append(missing, s.Name+` runs, but is no member: see docs/restore.md, "Afterwards".`)
+			missing = append(missing, s.Name+` is running but is not an etcd member: see docs/restore.md, "Afterwards".`)
 		case votes && etcdOf(s).Down && s.Upkeep.State != member.UpkeepRunning:
-			missing = append(missing, "On "+s.Name+" it does not run: unless that server is booting, see crictl ps -a and journalctl -u kubelet there.")
+			missing = append(missing, "etcd is not running on "+s.Name+": unless the server is still booting, check crictl ps -a and journalctl -u kubelet on it.")
 		}
 		if len(missing) > len(named) {
 			named = append(named, s)
@@ -147,19 +149,20 @@ func degraded(planes []member.Status, explained func(member.Status) bool) (text 
 	if !newest.Leader || len(missing) == 0 {
 		return "", nil
 	}
-	return fmt.Sprintf("etcd works, but on at most %d of %d control planes. %s", len(planes)-len(missing), len(planes), strings.Join(missing, " ")), named
+	return fmt.Sprintf("etcd is degraded: at most %d of %d control planes have a healthy member. %s", len(planes)-len(missing), len(planes), strings.Join(missing, " ")), named
 }
 
-// directory is for one that did not list the members.
-func directory(planes, silent []member.Status) string {
-	const meanwhile = "No server can join, and upkeep waits."
-	if on := len(planes) - len(silent); on <= len(planes)/2 {
-		return fmt.Sprintf("The directory has %d of %d members. %s It comes back with them, or with a restore.", on, len(planes), meanwhile)
+// directory explains why the directory did not list the members.
+func (d *diagnosis) directory(planes, silent []member.Status) {
+	const effect = "Servers cannot join, and upkeep is blocked."
+	switch on := len(planes) - len(silent); {
+	case on <= len(planes)/2:
+		d.addCoded(Directory, codeDirectoryNoMajority, nil, fmt.Sprintf("The directory has only %d of %d members. %s It recovers when the control planes return, or after a restore.", on, len(planes), effect))
+	case len(silent) > 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Health != nil && s.Health.Directory }):
+		// The request went to an unreachable control plane.
+	default:
+		d.addCoded(Directory, codeDirectoryUnavailable, nil, `The directory is unavailable. `+effect+` Kubernetes is not affected. If this persists, see docs/runbook.md, "The directory is unavailable".`)
 	}
-	if len(silent) > 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Health != nil && s.Health.Directory }) {
-		return "" // a silent one was asked
-	}
-	return `The directory does not answer. ` + meanwhile + ` Kubernetes does not need it. If this lasts, see docs/runbook.md, "The directory does not answer".`
 }
 
 func absent(servers []member.Status) string {
@@ -174,9 +177,9 @@ func absent(servers []member.Status) string {
 func absence(s member.Status) string {
 	switch {
 	case !s.Time.IsZero():
-		return "the etcd of " + s.Name + " does not run"
+		return "etcd is not running on " + s.Name
 	case s.SilentSince.IsZero():
-		return s.Name + " does not answer"
+		return s.Name + " is unreachable"
 	}
-	return s.Name + " has been silent since at least " + moment(s.SilentSince)
+	return s.Name + " is unreachable " + firstSeen(s.SilentSince)
 }

@@ -13,13 +13,13 @@ import (
 // alone is for a server that hears nobody. In a cluster of three that is likelier to be the others.
 func (d *diagnosis) alone(servers []member.Status) bool {
 	own := where(servers, answers)
-	if len(own) != 1 || len(servers) < 4 || own[0].Restore != "" || own[0].Role == member.NoRole || slices.ContainsFunc(servers, func(s member.Status) bool { return s.AgentStopped }) {
+	if len(own) != 1 || len(servers) < 4 || own[0].States().Restoring || own[0].Role == member.NoRole || slices.ContainsFunc(servers, func(s member.Status) bool { return s.AgentStopped }) {
 		return false
 	}
 	if len(where(servers, func(s member.Status) bool { return s.Role == own[0].Role })) == 1 || etcdOf(own[0]).Leader {
 		return false // all of the other role are gone, which has a sentence of its own
 	}
-	d.add(Alone, own, fmt.Sprintf("%s reaches none of the %d other servers on the private network, although its link is up. Check that network: switch, VLAN, routes and packet filters. If the others are off, power them on; bootstrap restore is for control planes that are gone for good.", own[0].Name, len(servers)-1))
+	d.add(Alone, own, fmt.Sprintf("%s cannot reach any of the %d other servers on the private network, although its link is up. Check the switch, VLAN, routes and firewalls. If the other servers are off, power them on. Use bootstrap restore only if the control planes are permanently lost.", own[0].Name, len(servers)-1))
 	return true
 }
 
@@ -28,7 +28,7 @@ func (d *diagnosis) doubles(servers []member.Status) {
 	for _, s := range servers {
 		for _, o := range servers {
 			if o.Health != nil && o.Address != s.Address && slices.Contains(o.Health.Addresses, s.Address) {
-				d.add(DoubleAddress, []member.Status{o, s}, fmt.Sprintf("Two servers have one address: %s also has %s, which is that of %s. Take it from %[1]s: ip address shows where it is.", o.Name, s.Address, s.Name))
+				d.add(DoubleAddress, []member.Status{o, s}, fmt.Sprintf("Duplicate IP address: %s also has %s, which belongs to %s. Remove it from %[1]s (run ip address to find the interface).", o.Name, s.Address, s.Name))
 			}
 		}
 	}
@@ -41,17 +41,17 @@ func (d *diagnosis) silent(servers []member.Status) {
 		return !answers(s) && !d.explained[s.Name] && !successor
 	})
 	if off := where(missing, func(s member.Status) bool { return !s.AgentStopped }); len(off) > 0 {
-		text := absence(off[0]) + ": it is off, rebooting, or cut off from the private network."
+		text := absence(off[0]) + ". It is powered off, rebooting, or disconnected from the private network."
 		if len(off) > 1 {
-			text = fmt.Sprintf("%s are silent, %s since at least %s: they are off, or cut off from the private network. Look for what they share.", names(off), off[0].Name, moment(off[0].SilentSince))
+			text = fmt.Sprintf("%s are unreachable (first seen on %s at %s). They are powered off or disconnected from the private network; look for a common cause.", names(off), off[0].Name, moment(off[0].SilentSince))
 		}
 		if !d.down {
-			text += " The cluster goes on."
+			text += " The cluster is still available."
 		}
-		d.add(Silent, off, text+" Check power and cable; bootstrap status on the server's console says more. For one that is gone for good, run bootstrap replace.")
+		d.add(Silent, off, text+" Check power and cabling, and run bootstrap status on the server's console. If a server is permanently lost, run bootstrap replace.")
 	}
 	if on := where(missing, func(s member.Status) bool { return s.AgentStopped }); len(on) > 0 {
-		d.add(AgentStopped, on, names(on)+": the server is on, but its agent does not run. Kubernetes does not need it. Unless it is just restarting, run systemctl restart muster there; journalctl -u muster says why it ended.")
+		d.add(AgentStopped, on, names(on)+": the server is up, but its agent is not running. Kubernetes is not affected. Unless the agent is already restarting, run systemctl restart muster on that server, and see journalctl -u muster.")
 	}
 }
 
@@ -64,7 +64,7 @@ func (d *diagnosis) routers(servers []member.Status) {
 			switch {
 			case p.State == "established":
 				up[p.Address]++
-			case !stopped && !busy(s) && p.State != "unknown" && !strings.HasPrefix(p.Reason, "not up yet"):
+			case !stopped && !busy(s) && p.State != "unknown" && !p.IsPending():
 				down[p.Address], why[p.Address] = append(down[p.Address], s), p
 			}
 		}
@@ -86,10 +86,10 @@ func (d *diagnosis) routers(servers []member.Status) {
 	switch found := fmt.Sprintf("since %s: %s.", moment(one.Since), one.Reason); {
 	case len(hit) == 0:
 	case len(up) == 0:
-		d.add(Routers, hit, fmt.Sprintf("No router has a BGP session with any server (%s), %s No Elastic IP or Service is announced; pods go on. Check the routers.", strings.Join(dead, ", "), found))
+		d.addCoded(Routers, codeAllRoutersDown, hit, fmt.Sprintf("All BGP sessions to all routers (%s) have been down %s No Elastic IP or Service address is announced. Pods keep running. Check the routers.", strings.Join(dead, ", "), found))
 	case len(dead) > 0:
-		d.add(Routers, hit, fmt.Sprintf("The router %s has no BGP session with any server, %s The others carry the traffic. Check that router.", strings.Join(dead, ", "), found))
+		d.addCoded(Routers, codeRouterDown, hit, fmt.Sprintf("All BGP sessions to router %s have been down %s The other routers are carrying the traffic. Check that router.", strings.Join(dead, ", "), found))
 	default:
-		d.add(Routers, hit, fmt.Sprintf("%s: a BGP session is down %s Other sessions are up. bootstrap doctor there checks the way to the routers.", names(hit), found))
+		d.addCoded(Routers, codeSessionDown, hit, fmt.Sprintf("%s: a BGP session has been down %s Other sessions are up. Run bootstrap doctor on that server to check its routes to the routers.", names(hit), found))
 	}
 }

@@ -46,7 +46,7 @@ func rackOf(n int) Report {
 
 func TestHTML(t *testing.T) {
 	page := rackOf(5).HTML()
-	for _, want := range []string{"4 of 5 servers ready", "w1 has been silent", "3 of 4 sessions up", "holds 147.75.194.92", "&lt;169.254.255.2&gt;", "2028-01-03", "<svg"} {
+	for _, want := range []string{"4 of 5 servers ready", "w1 is unreachable", "3 of 4 sessions up", "holds 147.75.194.92", "&lt;169.254.255.2&gt;", "2028-01-03", "<svg"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("it lacks %q", want)
 		}

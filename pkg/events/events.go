@@ -148,7 +148,7 @@ func (l *listener) logFailure(ctx context.Context, log *slog.Logger, n member.No
 	if again {
 		level = slog.LevelDebug
 	}
-	log.Log(ctx, level, "an event was not delivered", "to", l.what, "code", n.Code, "error", err)
+	log.Log(ctx, level, "failed to deliver event", "to", l.what, "code", n.Code, "error", err)
 }
 
 // send makes the attempts for one notice.
@@ -178,11 +178,11 @@ func (e *Events) send(ctx context.Context, to string, n member.Notice) error {
 func (e *Events) post(ctx context.Context, to string, body []byte) error {
 	u, err := url.Parse(to)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return errors.New("it is no http or https URL")
+		return errors.New("invalid URL: must be an http or https URL")
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("posting to %s: it is no URL", u.Host)
+		return fmt.Errorf("posting to %s: invalid URL", u.Host)
 	}
 	request.Header.Set("Content-Type", "application/json")
 	response, err := e.client.Do(request)
@@ -197,7 +197,7 @@ func (e *Events) post(ctx context.Context, to string, body []byte) error {
 	const enough = 64 << 10 // a connection is used again when its answer was read
 	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, enough))
 	if response.StatusCode >= 300 {
-		return fmt.Errorf("%s answers %s", u.Host, response.Status)
+		return fmt.Errorf("%s returned %s", u.Host, response.Status)
 	}
 	return nil
 }

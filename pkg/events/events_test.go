@@ -177,7 +177,7 @@ func TestFails(t *testing.T) {
 			t.Errorf("%d attempts for three notices", n)
 		}
 	})
-	if text := log.String(); strings.Count(text, "an event was not delivered") != 1 || !strings.Contains(text, "hook.example.net answers 500 Internal Server Error") || strings.Contains(text, "SECRET") {
+	if text := log.String(); strings.Count(text, "failed to deliver event") != 1 || !strings.Contains(text, "hook.example.net returned 500 Internal Server Error") || strings.Contains(text, "SECRET") {
 		t.Errorf("log: %s", text)
 	}
 }
@@ -196,7 +196,7 @@ func TestWire(t *testing.T) {
 	defer server.Close()
 	e := New("", true, slog.New(slog.DiscardHandler))
 	err := e.post(t.Context(), server.URL+"/events", []byte(`{"state":"running","code":1002,"message":"k8s/cp1: roll-call"}`))
-	if err == nil || !strings.Contains(err.Error(), "answers 307 Temporary Redirect") {
+	if err == nil || !strings.Contains(err.Error(), "returned 307 Temporary Redirect") {
 		t.Errorf("it ends with %v", err)
 	}
 	if body := <-bodies; body != `{"state":"running","code":1002,"message":"k8s/cp1: roll-call"}` {

@@ -63,7 +63,7 @@ func (r Report) HTML() string {
 		p.add(`<p class="cause bad"><b>%s.</b> %s</p>`, i+1, c.Text)
 	}
 	if len(r.Causes) == 0 {
-		p.add(`<p class="cause ok">No problem is known.</p>`)
+		p.add(`<p class="cause ok">No problems detected.</p>`)
 	}
 	r.rack(&p)
 	r.facts(&p)
@@ -103,7 +103,7 @@ func (r Report) rack(p *page) {
 			p.add(`<small class="holds">holds %s</small>`, held.Addr())
 		}
 		if v := s.Network.Services; v != nil && v.Announced > 0 {
-			p.add(`<small class="holds">addresses of Services: %s</small>`, v.Announced)
+			p.add(`<small class="holds">Service addresses: %s</small>`, v.Announced)
 		}
 		p.add(`</div><span class="state">%s</span></div>`, s.Condition())
 	}
@@ -123,9 +123,9 @@ func (r Report) facts(p *page) {
 		{"Kubelet", func(s member.Status) string { return s.Upkeep.Kubelet }},
 		{"API server", func(s member.Status) string { return s.Upkeep.APIServer }},
 		{"Agent", func(s member.Status) string { return s.Agent.SHA256[:min(12, len(s.Agent.SHA256))] }},
-		{"Revision of the spec", func(s member.Status) string { return fmt.Sprint(s.Spec.Revision) }},
-		{"Certificates end", func(s member.Status) string { return day(s.Certificates.End, time.DateOnly) }},
-		{"CAs end", func(s member.Status) string { return day(s.Certificates.CAEnd, time.DateOnly) }},
+		{"Spec revision", func(s member.Status) string { return fmt.Sprint(s.Spec.Revision) }},
+		{"Certificates expire", func(s member.Status) string { return day(s.Certificates.End, time.DateOnly) }},
+		{"CAs expire", func(s member.Status) string { return day(s.Certificates.CAEnd, time.DateOnly) }},
 		{"Newest snapshot", func(s member.Status) string { return day(s.Snapshots.Newest.Time, "2006-01-02 15:04 UTC") }},
 	} {
 		on := map[string][]string{}

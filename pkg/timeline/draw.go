@@ -16,7 +16,7 @@ type look struct {
 	colour, means string
 }
 
-var looks = []look{{'s', "#56b4e9", "starts"}, {'.', "#9aa0a6", "waits"}, {'p', "#e69f00", "prepares"}, {'K', "#0072b2", "kubeadm"}, {'U', "#009e73", "upkeep"}, {'R', "#cc79a7", "repair"}}
+var looks = []look{{'s', "#56b4e9", "starting"}, {'.', "#9aa0a6", "waiting"}, {'p', "#e69f00", "preparing"}, {'K', "#0072b2", "kubeadm"}, {'U', "#009e73", "upkeep"}, {'R', "#cc79a7", "repair"}}
 
 func (s Span) look() look {
 	switch member.Phase(s.Doing) {
@@ -61,11 +61,12 @@ func (e Episode) Text() string {
 		}
 		fmt.Fprintf(&b, "%-16.16s |%s|\n", name, bar)
 	}
-	b.WriteString(strings.Repeat(" ", 16))
+	var legend strings.Builder
 	for _, l := range e.used() {
-		fmt.Fprintf(&b, "  %c %s", l.letter, l.means)
+		fmt.Fprintf(&legend, "  %c %s", l.letter, l.means)
 	}
-	b.WriteString("\ncritical path:\n")
+	indent := min(16, 80-legend.Len()) // a full legend is wider than the bars
+	b.WriteString(strings.Repeat(" ", indent) + legend.String() + "\ncritical path:\n")
 	for _, s := range e.Spans {
 		if s.Critical && s.took() >= 50*time.Millisecond {
 			fmt.Fprintf(&b, "  at %-8s %-16.16s %-13s %s\n", round(s.From.Sub(e.From)), s.Server, s.Doing, round(s.took()))

@@ -109,8 +109,24 @@ var checks = []check{
 	{"snapshot", never, Server.snapshot},
 }
 
-// limit is for one check, patience for whatever it asks.
-const limit, patience = 5 * time.Second, 3 * time.Second
+// The code of a failed check is its name, or one of these where a check finds problems with
+// different remedies.
+const (
+	codeTimeout              member.Code = "check-timeout"
+	codeClockSkew            member.Code = "clock-skew" // the same as in pkg/diagnosis
+	codeClockNotSynchronised member.Code = "clock-not-synchronised"
+	codeFsyncSlow            member.Code = "fsync-slow"
+	codeAddressMissing       member.Code = "address-missing"
+	codeLinkDown             member.Code = "link-down"
+	codeNoCarrier            member.Code = "link-no-carrier"
+	codeCertificateInvalid   member.Code = "certificate-invalid"
+	codeSnapshotOld          member.Code = "snapshot-old"
+	codeSnapshotUpload       member.Code = "snapshot-upload-failing"
+	codeSnapshotNoRecipients member.Code = "snapshot-no-recipients"
+)
+
+// limit is the timeout of one check, requestTimeout that of each request it makes.
+const limit, requestTimeout = 5 * time.Second, 3 * time.Second
 
 // Run runs all checks side by side.
 func Run(ctx context.Context, s Server) []member.Check {
@@ -139,10 +155,15 @@ func (c check) within(ctx context.Context, s Server) (found member.Check) {
 	select {
 	case found = <-done:
 	case <-ctx.Done():
-		found = warn("See uptime and dmesg: the server may be overloaded, or a disk may hang.", "the check %s did not end within %s", c.name, limit)
+		found = coded(codeTimeout, warn("The server may be overloaded, or a disk may be unresponsive. See uptime and dmesg.", "check %s timed out after %s", c.name, limit))
 	}
 	found.Name = c.name
-	return found
+	return found.WithCode()
+}
+
+func coded(code member.Code, c member.Check) member.Check {
+	c.Code = code
+	return c
 }
 
 func ok(format string, args ...any) member.Check {
@@ -158,15 +179,15 @@ func fail(remedy, format string, args ...any) member.Check {
 }
 
 // notChecked is the result of a check that does not apply here, or not yet.
-func notChecked(why string) member.Check { return ok("%s%s", notCheckedText, why) }
-
-const notCheckedText = "not checked: "
+func notChecked(why string) member.Check {
+	return member.Check{State: member.CheckOK, Text: "not checked: " + why, Skipped: true}
+}
 
 var (
-	noNode    = notChecked("this server is no node yet")
-	noPlane   = notChecked("this server is no control plane")
+	noNode    = notChecked("this server is not a node yet")
+	noPlane   = notChecked("this server is not a control plane")
 	noAddress = notChecked("this server has no private address yet")
-	noAgent   = notChecked("the agent does not answer")
+	noAgent   = notChecked("the agent is not responding")
 )
 
 func (s Server) path(p string) string { return filepath.Join(s.Root, p) }
@@ -196,7 +217,7 @@ type peer struct {
 
 // peers are some of the others, control planes first.
 func (s Server) peers(ctx context.Context) (all []peer) {
-	ctx, cancel := context.WithTimeout(ctx, patience-time.Second/2)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout-time.Second/2)
 	defer cancel()
 	answer := make(chan Told, 1)
 	go func() { t, _ := s.Agent(ctx); answer <- t }()
@@ -219,13 +240,18 @@ func (s Server) peers(ctx context.Context) (all []peer) {
 	return all[:min(len(all), 16)]
 }
 
-// each asks all peers at once, and joins what is said.
-func each[P any](peers []P, ask func(P) string) string {
-	said := make([]string, len(peers))
-	var asking sync.WaitGroup
-	for i, p := range peers {
-		asking.Go(func() { said[i] = ask(p) })
+// failures probes all targets concurrently, and returns the labels of those that failed.
+func failures[T any](targets []T, probe func(T) (label string, failed bool)) (labels []string) {
+	all, failed := make([]string, len(targets)), make([]bool, len(targets))
+	var probing sync.WaitGroup
+	for i, target := range targets {
+		probing.Go(func() { all[i], failed[i] = probe(target) })
 	}
-	asking.Wait()
-	return strings.Join(slices.DeleteFunc(said, func(s string) bool { return s == "" }), "; ")
+	probing.Wait()
+	for i, label := range all {
+		if failed[i] {
+			labels = append(labels, label)
+		}
+	}
+	return labels
 }

@@ -22,40 +22,40 @@ import (
 func (s Server) agent(ctx context.Context) member.Check {
 	switch _, err := s.Agent(ctx); {
 	case err == nil:
-		return ok("it answers")
+		return ok("responding")
 	case s.Role == member.NoRole:
-		return warn("Before a first boot that is as it should be. Else see systemctl status muster muster-fetch.", "it does not answer")
+		return warn("This is expected before the first boot. Otherwise, see systemctl status muster muster-fetch.", "the agent is not responding")
 	}
-	return fail("Run systemctl restart muster; journalctl -u muster says why it ended.", "it does not answer")
+	return fail("Run systemctl restart muster, and see journalctl -u muster.", "the agent is not responding")
 }
 
 // service checks a unit, and a program that runs by whether it says anything on its socket. follows
 // is what its absence means.
 func (s Server) service(ctx context.Context, what, unit, follows, network, address, question string) member.Check {
 	short := strings.TrimSuffix(unit, ".service")
-	remedy := follows + " Run systemctl restart " + short + "; journalctl -u " + short + " says what happened."
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	remedy := follows + " Run systemctl restart " + short + ", and see journalctl -u " + short + "."
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, network, address)
 	if err == nil {
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(requestTimeout))
 		_, _ = c.Write([]byte(question))
 		if _, err := c.Read(make([]byte, 512)); errors.Is(err, os.ErrDeadlineExceeded) {
-			return fail(remedy, "%s hangs", what)
+			return fail(remedy, "%s is not responding", what)
 		}
-		return ok("it runs")
+		return ok("running")
 	}
 	state, err := s.Unit(ctx, unit)
 	switch {
 	case err != nil:
 		return warn("See systemctl status.", "%v", err)
 	case state == "running" || state == "start":
-		return ok("it runs")
+		return ok("running")
 	case state == "auto-restart":
-		return fail(remedy, "%s ends again and again", what)
+		return fail(remedy, "%s is crash-looping", what)
 	}
-	return fail(remedy, "%s does not run", what)
+	return fail(remedy, "%s is not running", what)
 }
 
 const anyPage = "GET /healthz HTTP/1.0\r\n\r\n"
@@ -64,42 +64,42 @@ func (s Server) directory(ctx context.Context) member.Check {
 	if s.Role != member.ControlPlane {
 		return noPlane
 	}
-	return s.service(ctx, "the directory", layout.UnitDirectory, "Without a majority of its copies no server can join, and upkeep waits.", "unix", s.path(layout.DirectorySock), anyPage)
+	return s.service(ctx, "the directory", layout.UnitDirectory, "Without a majority of directory members, servers cannot join and upkeep is blocked.", "unix", s.path(layout.DirectorySock), anyPage)
 }
 
 func (s Server) speaker(ctx context.Context) member.Check {
 	if !s.Speaks {
-		return notChecked("muster announces nothing from this server")
+		return notChecked("this server does not run muster's BGP speaker")
 	}
-	return s.service(ctx, "the BGP speaker", layout.UnitAnnounce, "The server announces no address.", "unix", s.path(layout.AnnounceSock), anyPage)
+	return s.service(ctx, "the BGP speaker", layout.UnitAnnounce, "The server is not announcing any addresses.", "unix", s.path(layout.AnnounceSock), anyPage)
 }
 
 func (s Server) containerd(ctx context.Context) member.Check {
 	if s.Role == member.NoRole {
 		return noNode
 	}
-	return s.service(ctx, "containerd", layout.UnitContainerd, "Pods there go on, but none starts or ends.", "unix", s.path(layout.Containerd), anyPage)
+	return s.service(ctx, "containerd", layout.UnitContainerd, "Existing pods keep running, but no pod can be started or stopped.", "unix", s.path(layout.Containerd), anyPage)
 }
 
 func (s Server) kubelet(ctx context.Context) member.Check {
 	if s.Role == member.NoRole {
 		return noNode
 	}
-	return s.service(ctx, "the kubelet", layout.UnitKubelet, "Pods there go on, until Kubernetes moves them after five minutes.", "tcp", "127.0.0.1:10248", anyPage)
+	return s.service(ctx, "kubelet", layout.UnitKubelet, "Its pods keep running, and will be evicted after five minutes.", "tcp", "127.0.0.1:10248", anyPage)
 }
 
 func (s Server) images(ctx context.Context) member.Check {
 	missing, err := s.Images(ctx)
 	switch {
 	case err != nil:
-		return notChecked("kubeadm or containerd is not there, or does not answer")
+		return notChecked("kubeadm or containerd is not installed or not responding")
 	case s.Role == member.Worker:
 		missing = slices.DeleteFunc(missing, func(image string) bool { return !strings.Contains(image, "/pause:") })
 	}
 	if len(missing) > 0 {
-		return warn("They are pulled when they are needed; without a way to their registry see docs/images.md.", "containerd lacks %s", strings.Join(missing, ", "))
+		return warn("They will be pulled when needed. For air-gapped servers, see docs/images.md.", "images missing from containerd: %s", strings.Join(missing, ", "))
 	}
-	return ok("containerd has those of Kubernetes")
+	return ok("all required Kubernetes images are present")
 }
 
 func (s Server) podNetwork(context.Context) member.Check {
@@ -107,9 +107,9 @@ func (s Server) podNetwork(context.Context) member.Check {
 		return noNode
 	}
 	if files, _ := filepath.Glob(s.path(layout.CNIConfDir) + "/*.[cj]*"); len(files) == 0 { // conf, conflist, json
-		return fail("No pod can start there. Its pod on that node writes it at its start: see kubectl get pods -A -o wide. If the cluster has none, install one.", "there is no pod network: %s is empty", layout.CNIConfDir)
+		return fail("Pods cannot start on this node. The CNI plugin's pod writes the configuration when it starts: check it with kubectl get pods -A -o wide. If the cluster has no CNI plugin, install one.", "the pod network is not configured: %s is empty", layout.CNIConfDir)
 	}
-	return ok("it is configured")
+	return ok("configured")
 }
 
 func (s Server) etcd(ctx context.Context) member.Check {
@@ -118,9 +118,9 @@ func (s Server) etcd(ctx context.Context) member.Check {
 			return noPlane
 		}
 		if e := own.Health.Etcd; !e.Leader || e.Full {
-			return fail("bootstrap status says why.", "it does not run, has no leader, or is full")
+			return fail("Run bootstrap status for details.", "etcd is not running, has no leader, or is out of space")
 		}
-		return ok("it has a leader, and %d voters", len(own.Health.Etcd.Voters))
+		return ok("leader elected, %d voting members", len(own.Health.Etcd.Voters))
 	})
 }
 
@@ -129,24 +129,24 @@ func (s Server) whyNot(name string) string {
 	manifest := layout.Manifests + "/" + name + ".yaml"
 	info, err := os.Stat(s.path(manifest))
 	if err != nil {
-		return manifest + " is missing: put it back."
+		return manifest + " is missing: restore the file."
 	}
-	return "See crictl logs $(crictl ps -aql --name " + name + "), and " + manifest + ", last changed " + info.ModTime().UTC().Format("Jan 2 15:04:05 UTC") + "."
+	return "See crictl logs $(crictl ps -aql --name " + name + "), and check " + manifest + " (last modified " + info.ModTime().UTC().Format("Jan 2 15:04:05 UTC") + ")."
 }
 
 func (s Server) apiServer(ctx context.Context) member.Check {
 	if s.Role != member.ControlPlane {
 		return noPlane
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	switch err := s.APIServer(ctx); {
 	case err == nil:
-		return ok("it is ready")
+		return ok("ready")
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return fail(s.whyNot("kube-apiserver"), "the API server does not run")
+		return fail(s.whyNot("kube-apiserver"), "the API server is not running")
 	case ctx.Err() != nil:
-		return fail(s.whyNot("kube-apiserver"), "the API server hangs")
+		return fail(s.whyNot("kube-apiserver"), "the API server is not responding")
 	}
 	return fail(s.whyNot("kube-apiserver"), "the API server is not ready")
 }
@@ -164,22 +164,22 @@ func (s Server) component(ctx context.Context, name string, port uint16, c clust
 		return noPlane
 	}
 	if slices.ContainsFunc(c.ExtraArgs, func(a cluster.ExtraArg) bool { return a.Name == "secure-port" }) {
-		return notChecked("it has another port")
+		return notChecked("a custom secure-port is configured")
 	}
 	for _, at := range []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback(), s.Node.Private} {
 		if dial(ctx, "tcp", netip.AddrPortFrom(at, port).String()) == nil {
-			return ok("it runs")
+			return ok("running")
 		}
 	}
-	who := "One on another control plane does its work. "
+	who := "The instance on another control plane takes over. "
 	if s.Cluster.Spec.Servers.ControlPlanes == 1 {
-		who = "There is no other control plane, so new pods wait. "
+		who = "There is no other control plane, so new pods will not start. "
 	}
-	return fail(who+s.whyNot(name), "%s does not run", name)
+	return fail(who+s.whyNot(name), "%s is not running", name)
 }
 
 func (s Server) certificates(context.Context) member.Check {
-	return s.dates("The agent renews it by itself, at once after systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
+	return s.dates("The agent renews it automatically. To renew it now, run systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
 		"apiserver.crt", "apiserver-kubelet-client.crt", "apiserver-etcd-client.crt", "front-proxy-client.crt", "etcd/server.crt", "etcd/peer.crt")
 }
 
@@ -201,7 +201,7 @@ func (s Server) dates(remedy string, files ...string) member.Check {
 		}
 		block, _ := pem.Decode(data)
 		if block == nil {
-			return fail("Put it back from a copy, or reinstall the server.", "%s holds no certificate", file)
+			return coded(codeCertificateInvalid, fail("Restore the file from a backup, or reinstall the server.", "%s does not contain a certificate", file))
 		}
 		if c, err := x509.ParseCertificate(block.Bytes); err == nil && (first == nil || c.NotAfter.Before(first.NotAfter)) {
 			first, name = c, file
@@ -212,11 +212,11 @@ func (s Server) dates(remedy string, files ...string) member.Check {
 	}
 	switch end, left := first.NotAfter.UTC().Format("2006-01-02 15:04 UTC"), time.Until(first.NotAfter); {
 	case left < 0:
-		return fail(remedy+" If that date is not past, set the clock.", "the certificate %s ended on %s", name, end)
+		return fail(remedy+" If that date is in the future, correct the system clock.", "certificate %s expired on %s", name, end)
 	case left < 30*24*time.Hour:
-		return warn(remedy, "%s ends on %s", name, end)
+		return warn(remedy, "certificate %s expires on %s", name, end)
 	default:
-		return ok("the first ends on %s", end)
+		return ok("earliest expiry is %s", end)
 	}
 }
 
@@ -236,12 +236,12 @@ func (s Server) snapshot(ctx context.Context) member.Check {
 		case s.Role == member.NoRole:
 			return noNode
 		case time.Since(newest.Time) > 48*time.Hour:
-			return warn("Run bootstrap snapshot on a control plane.", "no snapshot of etcd was saved in the last two days")
+			return coded(codeSnapshotOld, warn("Run bootstrap snapshot on a control plane.", "no etcd snapshot was saved in the last two days"))
 		case len(failing) > 0:
-			return warn("Run bootstrap status for the reason.", "uploads to S3 are failing on %s", strings.Join(failing, ", "))
+			return coded(codeSnapshotUpload, warn("Run bootstrap status for details.", "uploads to S3 are failing on %s", strings.Join(failing, ", ")))
 		case newest.Recipients == 0:
-			return warn("Add a key of yours to spec.upkeep.snapshots.recipients.", "snapshots are lost with the control planes")
+			return coded(codeSnapshotNoRecipients, warn("Add your age recipient to spec.upkeep.snapshots.recipients.", "snapshots cannot be decrypted if all control planes are lost"))
 		}
-		return ok("the newest is %s old", time.Since(newest.Time).Round(time.Minute))
+		return ok("the newest snapshot is %s old", time.Since(newest.Time).Round(time.Minute))
 	})
 }

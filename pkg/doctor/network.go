@@ -50,20 +50,20 @@ func Addresses() (own []netip.Addr) {
 }
 
 func (s Server) link(context.Context) member.Check {
-	const cutOff = "The server is cut off from the others. "
+	const cutOff = "The server cannot reach the other servers. "
 	if !s.Node.Private.IsValid() {
 		return noAddress
 	}
 	link := s.privateLink()
 	switch {
 	case link == nil:
-		return fail(cutOff+"Restart the network service, such as systemd-networkd; ip address shows what there is.", "its private address %s is on no link", s.Node.Private)
+		return coded(codeAddressMissing, fail(cutOff+"Check ip address, and restart the network service (for example, systemd-networkd).", "private address %s is not assigned to any interface", s.Node.Private))
 	case link.Flags&net.FlagUp == 0:
-		return fail(cutOff+"Run ip link set "+link.Name+" up.", "the link %s is switched off", link.Name)
+		return coded(codeLinkDown, fail(cutOff+"Run ip link set "+link.Name+" up.", "interface %s is administratively down", link.Name))
 	case link.RawFlags&syscall.IFF_RUNNING == 0:
-		return fail(cutOff+"Check the cable, and the port of the switch.", "the link %s has no carrier", link.Name)
+		return coded(codeNoCarrier, fail(cutOff+"Check the cable and the switch port.", "interface %s has no carrier", link.Name))
 	}
-	return ok("%s is up, with %s", link.Name, s.Node.Private)
+	return ok("%s is up and has address %s", link.Name, s.Node.Private)
 }
 
 func (s Server) defaultRoute(context.Context) member.Check {
@@ -72,14 +72,14 @@ func (s Server) defaultRoute(context.Context) member.Check {
 	}
 	for _, p := range s.Cluster.Spec.Kubernetes.ServiceSubnets {
 		if _, err := netlink.RouteGet(p.Addr().Next().AsSlice()); err != nil {
-			const remedy = "Add a default route, even to a router with no way out: ip route add default via GATEWAY, and the same in the network's configuration."
+			const remedy = "Add a default route, even on an air-gapped network: run ip route add default via GATEWAY, and add the route to the network configuration."
 			if s.Role != member.NoRole && s.Cluster.Spec.Network.BGP.Services == cluster.ServicesBuiltin {
-				return fail("It answers no visitor of a Service. "+remedy, "no route leads to %s", p)
+				return fail("The server cannot reply to external clients of Services. "+remedy, "no route to %s", p)
 			}
-			return warn("The server itself reaches no Service. "+remedy, "no route leads to %s", p)
+			return warn("Services are unreachable from the host network. "+remedy, "no route to %s", p)
 		}
 	}
-	return ok("a route leads to the Services")
+	return ok("the Service subnets are routable")
 }
 
 func (s Server) forwarding(context.Context) member.Check {
@@ -89,10 +89,10 @@ func (s Server) forwarding(context.Context) member.Check {
 	for _, family := range s.Cluster.Spec.Kubernetes.Families() {
 		key := map[int]string{4: "net.ipv4.ip_forward", 6: "net.ipv6.conf.all.forwarding"}[family]
 		if s.read("/proc/sys/"+strings.ReplaceAll(key, ".", "/")) == "0" {
-			return fail("Its pods are cut off. Run sysctl -w "+key+"=1.", "forwarding of packets is off")
+			return fail("Pods on this node have no network connectivity. Run sysctl -w "+key+"=1.", "IP forwarding is disabled")
 		}
 	}
-	return ok("on")
+	return ok("enabled")
 }
 
 func (s Server) connectionTable(context.Context) member.Check {
@@ -100,9 +100,9 @@ func (s Server) connectionTable(context.Context) member.Check {
 	count, _ := strconv.Atoi(s.read(at + "count"))
 	most, _ := strconv.Atoi(s.read(at + "max"))
 	if most > 0 && count >= most-most/50 {
-		return fail("New connections are dropped. Raise net.netfilter.nf_conntrack_max, or find who makes so many.", "the kernel's table of connections is full")
+		return fail("New connections are being dropped. Raise net.netfilter.nf_conntrack_max, or find the source of the connections.", "the conntrack table is full")
 	}
-	return ok("%d of %d", count, most)
+	return ok("%d of %d entries in use", count, most)
 }
 
 func (s Server) nameServers(file string) (servers []string) {
@@ -123,12 +123,12 @@ func (s Server) podDNS(context.Context) member.Check {
 		File string `yaml:"resolvConf"`
 	}
 	if err := yaml.Unmarshal([]byte(s.read(layout.KubeletData+"/config.yaml")), &kubelet); err != nil || kubelet.File == "" {
-		return notChecked("the kubelet's configuration names no resolvConf")
+		return notChecked("resolvConf is not set in the kubelet configuration")
 	}
 	if s.nameServers(kubelet.File) != nil {
-		return ok("%s names a DNS server", kubelet.File)
+		return ok("%s lists a nameserver", kubelet.File)
 	}
-	const remedy = "Put a DNS server into the network's configuration, even one that does not answer, but none on lo; " +
+	const remedy = "Add a nameserver to the network configuration (it may be unreachable, but must not be a loopback address), " +
 		"then run kubectl -n kube-system rollout restart deployment coredns."
 	// Only its last words prove it: it may run elsewhere, or have a Corefile that forwards nothing.
 	logs, _ := filepath.Glob(s.path("/var/log/pods") + "/kube-system_coredns-*/coredns/*.log")
@@ -137,35 +137,34 @@ func (s Server) podDNS(context.Context) member.Check {
 			continue
 		}
 		if said, _ := os.ReadFile(log); bytes.Contains(said, []byte("no nameservers found")) {
-			return fail("Without it pods find no Service by name. "+remedy, "CoreDNS cannot start, as %s names no DNS server", kubelet.File)
+			return fail("Pods cannot resolve Service names without CoreDNS. "+remedy, "CoreDNS cannot start because %s lists no nameserver", kubelet.File)
 		}
 	}
-	return warn("CoreDNS cannot start here with kubeadm's Corefile. "+remedy, "%s names no DNS server", kubelet.File)
+	return warn("CoreDNS cannot start on this node with kubeadm's Corefile. "+remedy, "%s lists no nameserver", kubelet.File)
 }
 
 // dns asks for the root, which no resolver on this server answers by itself.
 func (s Server) dns(ctx context.Context) member.Check {
 	servers := s.nameServers("/etc/resolv.conf")
-	const remedy = "Images cannot be pulled by name, and pods resolve no outside names. Check /etc/resolv.conf, and that server."
+	const remedy = "Registry hostnames cannot be resolved, and pods cannot resolve external names. Check /etc/resolv.conf and the DNS server."
 	if servers == nil {
-		return warn(remedy, "no DNS server is set")
+		return warn(remedy, "no DNS server is configured")
 	}
-	silent := each(servers, func(server string) string {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+	silent := failures(servers, func(server string) (string, bool) {
+		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(server, "53"))
 		}}
 		var said *net.DNSError
-		if _, err := resolver.LookupNS(ctx, "."); err == nil || errors.As(err, &said) && said.IsNotFound {
-			return ""
-		}
-		return server
+		_, err := resolver.LookupNS(ctx, ".")
+		answered := err == nil || errors.As(err, &said) && said.IsNotFound
+		return server, !answered
 	})
-	if silent == strings.Join(servers, "; ") {
-		return warn(remedy, "no DNS server answers (%s)", silent)
+	if len(silent) == len(servers) {
+		return warn(remedy, "no DNS server is responding (%s)", strings.Join(silent, "; "))
 	}
-	return ok("a DNS server answers")
+	return ok("a DNS server is responding")
 }
 
 func (s Server) routerRoutes(context.Context) member.Check {
@@ -173,41 +172,38 @@ func (s Server) routerRoutes(context.Context) member.Check {
 	for _, r := range want {
 		have, err := netlink.RouteGet(r.Dst.Addr().AsSlice())
 		if err != nil || !have[0].Src.Equal(r.Src.AsSlice()) || !have[0].Gw.Equal(r.Via.AsSlice()) {
-			return warn("The agent sets that route; bootstrap net show says what is in the way.", "the router %s is not reached from %s by %s", r.Dst.Addr(), r.Src, r.Via)
+			return warn("The agent adds this route automatically. Run bootstrap net show to find conflicting routes.", "no route to router %s from %s via %s", r.Dst.Addr(), r.Src, r.Via)
 		}
 	}
 	if len(want) == 0 {
-		return notChecked("the metadata names no routers behind the gateway")
+		return notChecked("the metadata lists no routers behind the gateway")
 	}
-	return ok("each of %d routers is reached from the right address", len(want))
+	return ok("routes to all %d routers use the correct source address", len(want))
 }
 
 func (s Server) routerSessions(ctx context.Context) member.Check {
 	return s.told(ctx, func(own member.Status, _ Told) member.Check {
 		for _, p := range own.Network.Peers {
 			if p.State != "established" {
-				return fail(`See docs/runbook.md, "The Elastic IP does not answer".`, "the BGP session to %s is down: %s", p.Address, p.Reason)
+				return fail(`See docs/runbook.md, "The Elastic IP is unreachable".`, "the BGP session to %s is down: %s", p.Address, p.Reason)
 			}
 		}
-		return ok("%d of %[1]d are up", len(own.Network.Peers))
+		return ok("%d of %[1]d BGP sessions are up", len(own.Network.Peers))
 	})
 }
 
 func (s Server) mtu(ctx context.Context) member.Check {
 	link, peers := s.privateLink(), s.peers(ctx)
 	if link == nil || len(peers) == 0 {
-		return notChecked("no other server is known")
+		return notChecked("no other servers are known")
 	}
-	narrow := each(peers, func(p peer) string {
-		if ping(ctx, p.address, 100) && !ping(ctx, p.address, link.MTU) {
-			return p.name
-		}
-		return ""
+	narrow := failures(peers, func(p peer) (string, bool) {
+		return p.name, ping(ctx, p.address, 100) && !ping(ctx, p.address, link.MTU)
 	})
-	if narrow != "" {
-		return fail("Give links and switches on the way the same MTU, or lower that of "+link.Name+".", "small packets reach %s, those of %d bytes do not", narrow, link.MTU)
+	if len(narrow) > 0 {
+		return fail("Set the same MTU on all interfaces and switches along the path, or lower the MTU of "+link.Name+".", "small packets reach %s, but %d-byte packets do not", strings.Join(narrow, "; "), link.MTU)
 	}
-	return ok("%d bytes reach all that answer a ping", link.MTU)
+	return ok("%d-byte packets reach all servers that respond to ping", link.MTU)
 }
 
 // Ports are those on which other servers call one with this role.
@@ -248,49 +244,47 @@ func dial(ctx context.Context, network, address string) error {
 	return c.Close()
 }
 
-const openPorts = "Open them in each packet filter between the two, and see that both are on."
+const openPorts = "Open these ports in every firewall between the servers, and check that both servers are powered on."
 
 func (s Server) portsOut(ctx context.Context) member.Check {
 	peers := s.peers(ctx)
 	if len(peers) == 0 {
-		return notChecked("no other server is known")
+		return notChecked("no other servers are known")
 	}
-	silent := each(peers, func(p peer) string {
-		if ports := Unreached(ctx, p.address, Ports(s.Cluster.Spec.Ports, p.controlPlane)); ports != nil {
-			return fmt.Sprint(p.name, " ", ports)
-		}
-		return ""
+	silent := failures(peers, func(p peer) (string, bool) {
+		ports := Unreached(ctx, p.address, Ports(s.Cluster.Spec.Ports, p.controlPlane))
+		return fmt.Sprint(p.name, " ", ports), len(ports) > 0
 	})
-	if silent != "" {
-		return fail(openPorts, "no answer from %s", silent)
+	if len(silent) > 0 {
+		return fail(openPorts, "cannot reach TCP ports on %s", strings.Join(silent, "; "))
 	}
-	return ok("%d servers are reached on all tcp ports", len(peers))
+	return ok("all required TCP ports are reachable on %d servers", len(peers))
 }
 
 func (s Server) portsIn(ctx context.Context) member.Check {
 	return s.told(ctx, func(_ member.Status, t Told) member.Check {
 		for _, name := range slices.Sorted(maps.Keys(t.Unreached)) {
 			if ports := t.Unreached[name]; len(ports) > 0 {
-				return fail(openPorts, "%s gets no answer from this server's ports %v", name, ports)
+				return fail(openPorts, "%s cannot reach TCP ports %v on this server", name, ports)
 			}
 		}
 		if len(t.Unreached) == 0 {
-			return notChecked("no other member answers")
+			return notChecked("no other member is responding")
 		}
-		return ok("%d servers reach all tcp ports here", len(t.Unreached))
+		return ok("%d servers can reach all required TCP ports on this server", len(t.Unreached))
 	})
 }
 
 func (s Server) portsFree(ctx context.Context) member.Check {
 	if _, err := s.Agent(ctx); err == nil || s.Role != member.NoRole || !s.Node.Private.IsValid() {
-		return notChecked("that is for a server on which muster has not run")
+		return notChecked("applies only before muster first runs on a server")
 	}
 	for _, port := range Ports(s.Cluster.Spec.Ports, true) {
 		if dial(ctx, "tcp", netip.AddrPortFrom(s.Node.Private, port).String()) == nil {
-			return fail("ss -ltnp shows which; stop it.", "another program has port %d", port)
+			return fail("Find the process with ss -ltnp, and stop it.", "port %d is already in use", port)
 		}
 	}
-	return ok("no other program has one of muster or Kubernetes")
+	return ok("all muster and Kubernetes ports are free")
 }
 
 func (s Server) firewall(ctx context.Context) member.Check {
@@ -305,12 +299,12 @@ func (s Server) firewall(ctx context.Context) member.Check {
 func (s Server) endpoint(ctx context.Context) member.Check {
 	at := s.Cluster.Spec.Kubernetes.Endpoint.Address
 	if s.Role == member.NoRole || at == "" {
-		return notChecked("this server is no node yet, or the cluster has no endpoint")
+		return notChecked("this server is not a node yet, or the cluster has no endpoint")
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if dial(ctx, "tcp", at) != nil {
-		return fail("Pods go on, but nothing changes for them. See that the routers accept and forward that address, or check your load balancer.", "the endpoint %s does not answer", at)
+		return fail("Pods keep running, but cannot be updated. Check that the routers accept and forward this address, or check your load balancer.", "the endpoint %s is unreachable", at)
 	}
-	return ok("%s answers", at)
+	return ok("%s is reachable", at)
 }

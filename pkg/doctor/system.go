@@ -19,52 +19,52 @@ import (
 
 func (s Server) clusterFile(context.Context) member.Check {
 	if s.Cluster.Spec.ID == "" {
-		return warn("It comes with the user-data. To check a server before that, name yours with --config.", "there is none")
+		return warn("The user-data installs it. To check a server before its first boot, pass your cluster file with --config.", "cluster file not found")
 	}
-	return ok("of the cluster %s", s.Cluster.Metadata.Name)
+	return ok("found for cluster %s", s.Cluster.Metadata.Name)
 }
 
 func (s Server) metadata(ctx context.Context) member.Check {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	switch err := s.Metadata(ctx); {
 	case err == nil:
-		return ok("%s answers", s.Device.Platform)
+		return ok("%s metadata is available", s.Device.Platform)
 	case s.Role != member.NoRole:
-		return warn("Members go on with their stored copy, but no new server can join. bootstrap metadata shows more.", "the metadata cannot be read: %v", err)
+		return warn("Members keep using their cached copy, but new servers cannot join. Run bootstrap metadata for details.", "cannot read metadata: %v", err)
 	default:
-		return fail("bootstrap metadata shows more.", "the metadata cannot be read: %v", err)
+		return fail("Run bootstrap metadata for details.", "cannot read metadata: %v", err)
 	}
 }
 
 func (s Server) macs(context.Context) member.Check {
 	if err := s.Device.Describes(s.Hardware); err != nil {
-		return fail("Ask your provider, or correct spec.static.", "%v", err)
+		return fail("Contact your provider, or correct spec.static.", "%v", err)
 	}
 	if len(s.Device.MACs) == 0 {
-		return notChecked("the metadata names none")
+		return notChecked("the metadata lists no MAC addresses")
 	}
-	return ok("the metadata has this server's")
+	return ok("the metadata matches this server's MAC addresses")
 }
 
 func (s Server) nodeName(context.Context) member.Check {
 	if s.Device.Hostname == "" || s.Cluster.Spec.ID == "" {
-		return notChecked("there is no metadata or no cluster file")
+		return notChecked("metadata or cluster file not found")
 	}
 	if s.Node.Name != "" {
-		return ok("%s at %s, outside the ranges of pods and Services", s.Node.Name, s.Node.Private)
+		return ok("%s at %s, outside the pod and Service subnets", s.Node.Name, s.Node.Private)
 	}
 	_, err := plan.NodeFor(s.Cluster, s.Device, s.Node.Private)
-	return fail("Change the server's metadata, or the cluster file.", "%v", err)
+	return fail("Change the server's metadata or the cluster file.", "%v", err)
 }
 
 func (s Server) hardwareID(context.Context) member.Check {
 	if s.Cluster.Spec.ID == "" {
-		return notChecked("there is no cluster file")
+		return notChecked("cluster file not found")
 	}
 	hw, err := device.HW(s.Cluster.Spec.Identity.Source, s.Hardware, s.Device.ID)
 	if err != nil {
-		return fail("Choose another spec.identity.source.", "%v", err)
+		return fail("Choose a different spec.identity.source.", "%v", err)
 	}
 	return ok("%s", hw)
 }
@@ -74,7 +74,7 @@ func (s Server) doubles(ctx context.Context) member.Check {
 		for _, o := range t.Servers {
 			has := o.Address == own.Address || o.Health != nil && slices.Contains(o.Health.Addresses, own.Address)
 			if o.Inst != own.Inst && !o.Time.IsZero() && (o.Name == own.Name || o.HW == own.HW || has) {
-				return fail("Power one of the two off, and give it its own.", "%s at %s has the same name, hardware ID or address", o.Name, o.Address)
+				return fail("Power off one of the two servers, and assign it a unique name, hardware ID and address.", "%s at %s has the same name, hardware ID or address", o.Name, o.Address)
 			}
 		}
 		return ok("no other server has this name, hardware ID or address")
@@ -83,7 +83,7 @@ func (s Server) doubles(ctx context.Context) member.Check {
 
 func (s Server) clock(context.Context) member.Check {
 	if is, err := s.Synchronised(); err != nil || !is {
-		return warn("Give it a time server: see timedatectl.", "nothing keeps it right")
+		return coded(codeClockNotSynchronised, warn("Configure NTP (see timedatectl).", "the clock is not synchronised"))
 	}
 	return ok("synchronised")
 }
@@ -92,10 +92,10 @@ func (s Server) clocks(ctx context.Context) member.Check {
 	return s.told(ctx, func(own member.Status, t Told) member.Check {
 		for _, o := range t.Servers { // all answered within seconds
 			if off := o.Time.Sub(own.Time).Abs(); !o.Time.IsZero() && off > 10*time.Second {
-				return fail("See timedatectl on both, and give them a time server.", "that of %s differs by %s", o.Name, off.Round(time.Second))
+				return coded(codeClockSkew, fail("Check timedatectl on both servers, and configure NTP.", "the clock on %s differs by %s", o.Name, off.Round(time.Second)))
 			}
 		}
-		return ok("those of the others are within 10 s")
+		return ok("the other servers' clocks are within 10 s of this one")
 	})
 }
 
@@ -103,18 +103,18 @@ func (s Server) freeMemory(context.Context) member.Check {
 	var kib int
 	_, rest, _ := strings.Cut(s.read("/proc/meminfo"), "MemAvailable:")
 	if _, err := fmt.Sscan(rest, &kib); err == nil && kib < 100<<10 { // where the kubelet begins to evict
-		return fail("The kernel will end processes, and the kubelet evicts pods. ps aux --sort=-rss shows who has it.", "less than 100 MiB of memory are free")
+		return fail("Processes may be OOM-killed and pods evicted. Run ps aux --sort=-rss to find the largest processes.", "less than 100 MiB of memory is available")
 	}
-	return ok("%d MiB", kib>>10)
+	return ok("%d MiB available", kib>>10)
 }
 
 // swapOn is for a kubelet that is down because of it.
 func (s Server) swapOn(ctx context.Context) member.Check {
 	allowed, said := s.Cluster.Spec.Kubernetes.Kubelet["failSwapOn"].(bool)
 	if strings.Contains(s.read("/proc/swaps"), "\n") && (allowed || !said) && s.kubelet(ctx).State == member.CheckFail {
-		return fail("Run swapoff -a, and remove it from /etc/fstab.", "swap is on, so the kubelet does not start")
+		return fail("Run swapoff -a, and remove the swap entry from /etc/fstab.", "swap is enabled, so the kubelet cannot start")
 	}
-	return ok("no swap keeps the kubelet down")
+	return ok("swap is not blocking the kubelet")
 }
 
 // disks are where a node writes.
@@ -132,21 +132,21 @@ func (s Server) writable(context.Context) member.Check {
 		for line := range strings.Lines(mounts) {
 			f := strings.Fields(line)
 			if len(f) > 3 && f[2] == device && slices.ContainsFunc(strings.Split(f[len(f)-1], ","), func(o string) bool { return o == "ro" || o == "emergency_ro" || o == "shutdown" }) {
-				return fail("The server cannot store anything. dmesg says why; after errors of the disk, reboot to have it checked, or replace it.", "the file system of %s is read-only", path)
+				return fail("Writes are failing. See dmesg; if it shows disk errors, reboot to run fsck, or replace the disk.", "%s is on a read-only file system", path)
 			}
 		}
 	}
-	return ok("no file system of the node is read-only")
+	return ok("the node's file systems are writable")
 }
 
 func (s Server) inodes(context.Context) member.Check {
 	for _, path := range disks {
 		var st unix.Statfs_t
 		if unix.Statfs(s.path(path), &st) == nil && st.Ffree < st.Files/20 { // where the kubelet begins to evict
-			return fail("Remove files there: du --inodes -x shows where they are.", "%s has %d left", path, st.Ffree)
+			return fail("Delete unneeded files (find them with du --inodes -x).", "%s has only %d free inodes", path, st.Ffree)
 		}
 	}
-	return ok("more than 5 %% are free")
+	return ok("more than 5 %% of inodes are free")
 }
 
 // fsync writes as etcd's log does, for a second at most, to a file without a name.
@@ -157,7 +157,7 @@ func (s Server) fsync(context.Context) member.Check {
 	}
 	f, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if err != nil {
-		return warn("See the checks writable and space-etcd.", "it cannot be measured: %v", err)
+		return warn("See the writable and space-etcd checks.", "cannot measure fsync latency: %v", err)
 	}
 	defer f.Close()
 	var took []time.Duration
@@ -174,7 +174,7 @@ func (s Server) fsync(context.Context) member.Check {
 	slices.Sort(took)
 	p99 := took[len(took)*99/100].Round(10 * time.Microsecond)
 	if p99 > 10*time.Millisecond && s.Role != member.Worker {
-		return warn("On a control plane, put it on an SSD of its own.", "%s at the 99th percentile in %s; etcd wants less than 10ms", p99, dir)
+		return coded(codeFsyncSlow, warn("On a control plane, use a dedicated SSD for etcd.", "99th percentile fsync latency is %s in %s; etcd needs less than 10ms", p99, dir))
 	}
-	return ok("%s at the 99th percentile of %d writes", p99, len(took))
+	return ok("99th percentile latency is %s over %d writes", p99, len(took))
 }

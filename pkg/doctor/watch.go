@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"time"
 
@@ -95,7 +94,7 @@ func (w *Watch) run(ctx context.Context, c check, s Server, one *watchState) {
 		if found.Since = one.last.Since; found.Since.IsZero() {
 			found.Since = began
 		}
-	} else if !strings.HasPrefix(found.Text, notCheckedText) {
+	} else if !found.Skipped {
 		one.passed = true
 	}
 	close(one.running)

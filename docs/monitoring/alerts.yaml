@@ -1,4 +1,4 @@
-# Alert rules for a Prometheus that scrapes every server as the job "muster".
+# Prometheus alerting rules. Scrape every server under the job name "muster".
 groups:
   - name: muster
     rules:
@@ -6,21 +6,21 @@ groups:
         expr: up{job="muster"} == 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} does not answer. Run bootstrap status on another server."}
+        annotations: {summary: "{{ $labels.instance }} is unreachable. Run bootstrap status on another server."}
       - alert: MusterNoControlPlane
         expr: max by (job, kind) (muster_problem{kind=~"no-control-plane|etcd-no-majority|etcd-full"})
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "Kubernetes accepts no changes: {{ $labels.kind }}. Run bootstrap status."}
+        annotations: {summary: "The Kubernetes API cannot accept writes: {{ $labels.kind }}. Run bootstrap status."}
       - alert: MusterProblem
         expr: max by (job, kind) (muster_problem)
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "muster sees a problem: {{ $labels.kind }}. Run bootstrap status."}
+        annotations: {summary: "muster detected a problem: {{ $labels.kind }}. Run bootstrap status."}
       - alert: MusterUpgradeRolledBack
         expr: muster_upgrade_rolled_back == 1
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} rolled back an upgrade ({{ $labels.component }}), which stops it on all servers. Run bootstrap status."}
+        annotations: {summary: "{{ $labels.instance }} rolled back an upgrade ({{ $labels.component }}), so the rollout has stopped on all servers. Run bootstrap status."}
       - alert: MusterUpkeepStuck
         expr: time() - muster_upkeep_state_timestamp_seconds{state="running"} > 2 * 3600
         labels: {severity: warning}
@@ -29,7 +29,7 @@ groups:
         expr: muster_etcd_size_bytes / (muster_etcd_quota_bytes > 0) >= 0.8
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "etcd on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota, and refuses writes at 100%. Run bootstrap status."}
+        annotations: {summary: "etcd on {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota and will reject writes at 100%. Run bootstrap status."}
       - alert: MusterRouterDown
         expr: max by (job, router) (muster_bgp_session_up) == 0
         for: 2m
@@ -39,31 +39,31 @@ groups:
         expr: muster_certificate_expiry_timestamp_seconds - time() < 21 * 86400
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "A certificate on {{ $labels.instance }} ends within three weeks and was not renewed."}
+        annotations: {summary: "A certificate on {{ $labels.instance }} expires within three weeks and has not been renewed."}
       - alert: MusterCAEnds
         expr: min by (job) (muster_ca_expiry_timestamp_seconds) - time() < 180 * 86400
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "A CA ends within half a year. Run bootstrap rotate ca."}
+        annotations: {summary: "A cluster CA expires within six months. Run bootstrap rotate ca."}
       - alert: MusterSnapshotOld
         expr: time() - max by (job) (muster_snapshot_timestamp_seconds < time() + 600) > 2 * 86400
         for: 1h
         labels: {severity: warning}
-        annotations: {summary: "No server has a snapshot of etcd of the last two days."}
+        annotations: {summary: "The newest etcd snapshot is more than two days old."}
       - alert: MusterDrainBlocked
         expr: time() - muster_drain_blocked_timestamp_seconds > 15 * 60
         labels: {severity: warning}
-        annotations: {summary: "The drain of {{ $labels.instance }} is blocked. bootstrap status names the pods and what blocks them."}
+        annotations: {summary: "The drain of {{ $labels.instance }} is blocked. Run bootstrap status to see which pods are blocking it."}
       - alert: MusterSnapshotUploadFailing
         expr: muster_snapshot_upload_failing == 1
         for: 30m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} cannot upload etcd snapshots to S3. bootstrap status shows the reason."}
+        annotations: {summary: "{{ $labels.instance }} cannot upload etcd snapshots to S3. Run bootstrap status for details."}
       - alert: MusterKeepsRepairing
         expr: increase(muster_repairs_total[1h]) > 20
         labels: {severity: warning}
-        annotations: {summary: "Something on {{ $labels.instance }} keeps removing what muster sets: {{ $labels.what }}."}
+        annotations: {summary: "muster is repeatedly recreating a resource ({{ $labels.what }}) on {{ $labels.instance }}. Check what is removing it."}
       - alert: MusterRefusesServers
         expr: increase(muster_refusals_total[15m]) > 0
         labels: {severity: info}
-        annotations: {summary: "A server was refused, or waits for approval. bootstrap status names it."}
+        annotations: {summary: "A server was rejected or is waiting for approval. Run bootstrap status for details."}

@@ -84,7 +84,7 @@ func TestInstallWithoutPrograms(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "../images/install.sh", t.TempDir())
 	cmd.Env = append(os.Environ(), "DESTDIR="+dest)
 	out, err := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), "make build makes it") {
+	if cmd.ProcessState.ExitCode() != 69 || !strings.Contains(string(out), "run make build") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	if entries, err := os.ReadDir(dest); err != nil || len(entries) > 0 {
@@ -122,8 +122,8 @@ func TestCheckPackagesWithoutPackages(t *testing.T) {
 func TestDiskRefuses(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	for args, says := range map[string]string{
-		"--formats iso": "expected some of raw,qcow2,tar,ipxe", "--suite sid": "expected bookworm or trixie", "--arch riscv64": "expected amd64 or arm64",
-		"--lock=/nowhere": "--lock: /nowhere does not exist", "--lock": "needs a value", "--size 1": "no flag --size", "other": "two directories",
+		"--formats iso": "expected one or more of raw,qcow2,tar,ipxe", "--suite sid": "expected bookworm or trixie", "--arch riscv64": "expected amd64 or arm64",
+		"--lock=/nowhere": "--lock: /nowhere does not exist", "--lock": "requires a value", "--size 1": "unknown flag --size", "other": "expected one output directory",
 	} {
 		cmd := exec.CommandContext(t.Context(), "../images/disk.sh", append([]string{out}, strings.Fields(args)...)...)
 		said, _ := cmd.CombinedOutput()

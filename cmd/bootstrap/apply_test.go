@@ -54,7 +54,7 @@ func TestApply(t *testing.T) {
 	refused := bootstrap.Revision{Was: 3, Is: 3, Effect: change.NewCluster, Refused: "1 of 1 changes cannot be made",
 		Changes: []change.Change{{Path: "spec.servers.expect", Old: "1", New: "3", Effect: change.NewCluster, Why: "they voted"}}}
 	const changes = "Changes from spec revision 3:\n" +
-		"A running cluster adopts it with `bootstrap apply`, which restarts the agents:\n  spec.servers.controlPlanes: 1 -> 3\n      more places\nBoot two more.\n"
+		"Can be applied to a running cluster with `bootstrap apply`, which restarts the agents:\n  spec.servers.controlPlanes: 1 -> 3\n      more places\nBoot two more.\n"
 	for _, test := range []struct {
 		name   string
 		args   []string
@@ -66,9 +66,9 @@ func TestApply(t *testing.T) {
 	}{
 		{"a look", nil, grow, nil, 0, changes + "Dry run: nothing was changed. Add --revision 3 --yes to proceed.\n", ""},
 		{"done", []string{"--yes", "--revision", "3"}, grow, nil, 0, changes + "Saved revision 4. Run bootstrap status to follow the rollout.\n", ""},
-		{"nothing differs", []string{"--yes"}, bootstrap.Revision{Was: 3, Is: 3, Changes: []change.Change{}}, nil, 0, "No changes from the latest revision (3).\n", ""},
+		{"no differences", []string{"--yes"}, bootstrap.Revision{Was: 3, Is: 3, Changes: []change.Change{}}, nil, 0, "No changes from the latest revision (3).\n", ""},
 		{"refused", []string{"--yes"}, refused, nil, cli.Permission, "Changes from spec revision 3:\n" +
-			"Needs a new cluster (userdata init: a new spec.id), or cannot be changed by the file:\n  spec.servers.expect: 1 -> 3\n      they voted\n", "1 of 1 changes cannot be made"},
+			"Requires a new cluster (userdata init, for a new spec.id), or cannot be changed through the cluster file:\n  spec.servers.expect: 1 -> 3\n      they voted\n", "1 of 1 changes cannot be made"},
 		{"somebody else", []string{"--yes"}, bootstrap.Revision{}, fmt.Errorf("revision 4 by now: %w", agent.ErrRefused), cli.Permission, "", "revision 4 by now"},
 		{"no directory", nil, bootstrap.Revision{}, agent.ErrNotReady, cli.Unavailable, "", "not ready"},
 		{"wrong for the agent", nil, bootstrap.Revision{}, fmt.Errorf("%w: x", bootstrap.ErrInvalid), cli.Data, "", "the input is wrong: x"},

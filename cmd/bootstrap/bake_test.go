@@ -30,7 +30,7 @@ func TestBakeCommand(t *testing.T) {
 		stdout, stderr string
 	}{
 		{"no root", nil, cli.Usage, "", "--root is required"},
-		{"identity", []string{"--root", root}, cli.Data, "", "/etc/machine-id: a machine id"},
+		{"identity", []string{"--root", root}, cli.Data, "", "/etc/machine-id: a machine ID"},
 		{"clean", []string{"--root", root, "--clean"}, 0, "removed /etc/machine-id\ninstalled /usr/local/bin/bootstrap\n", ""},
 		{"again", []string{"--root", root, "--clean"}, 0, "nothing changed\n", ""},
 		{"no artefacts", []string{"--root", root, "--artifacts", t.TempDir()}, cli.Failed, "", "lacks kubeadm"},

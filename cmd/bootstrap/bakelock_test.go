@@ -183,7 +183,7 @@ func TestBakeLockProblems(t *testing.T) {
 		{"no lock file", []string{"--root", emptyRoot(t), "--lock", "missing.yaml"}, cli.Data, "create it with userdata lock"},
 		{"a broken lock file", []string{"--root", emptyRoot(t), "--lock", broken}, cli.Data, "lock.yaml:1:1: apiVersion: is missing"},
 		{"no directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", broken}, cli.Failed, "is not a directory"},
-		{"not in the directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", t.TempDir()}, cli.Failed, "kubelet cannot be downloaded: file://"},
+		{"not in the directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", t.TempDir()}, cli.Failed, "cannot download kubelet: file://"},
 		{"another agent", []string{"--root", emptyRoot(t), "--lock", writeLock(t, other), "--from", mirror}, cli.Data, "but the lock file pins abab"},
 		{"a link out of the root", []string{"--root", linked, "--lock", writeLock(t, lock), "--from", mirror}, cli.Failed, "escapes"},
 	} {

@@ -49,8 +49,8 @@ func TestBakeVerify(t *testing.T) {
 	bake()
 	verify(0, "contains all artifacts pinned in "+file)
 	for path, says := range map[string]string{
-		baked: "kubelet has sha256 ", "/etc/machine-id": "a machine id",
-		layout.Local.BakedArtifacts() + "/" + strings.Repeat("a", 64): "the lock file does not pin it",
+		baked: "kubelet has sha256 ", "/etc/machine-id": "a machine ID",
+		layout.Local.BakedArtifacts() + "/" + strings.Repeat("a", 64): "not pinned in the lock file",
 	} {
 		if err := os.WriteFile(filepath.Join(root, path), []byte("A KUBELET"), 0o644); err != nil {
 			t.Fatal(err)

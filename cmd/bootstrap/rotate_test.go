@@ -177,7 +177,7 @@ func TestRotateCommandLine(t *testing.T) {
 		{[]string{"begin"}, cli.Usage, `got "begin"`},
 		{[]string{"accept", "use"}, cli.Usage, "unexpected argument"},
 		{[]string{"accept", "--config", "missing"}, cli.Config, "cannot read the cluster file"},
-		{[]string{"accept", "--config", config, "--secret", bad}, cli.Data, "the secret is not base64"},
+		{[]string{"accept", "--config", config, "--secret", bad}, cli.Data, "the secret is not valid base64"},
 		{[]string{"accept", "--config", config, "--secret", filepath.Join(dir, "none")}, cli.Data, "cannot read the new secret"},
 	} {
 		var out, talk bytes.Buffer

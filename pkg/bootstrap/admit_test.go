@@ -118,7 +118,7 @@ func TestServersInARange(t *testing.T) {
 			w.boot(name)
 		}
 		pass(time.Minute)
-		if st := w.status("cp1"); !strings.Contains(st.Waiting, "this server's network 198.18.7.0/24 overlaps 198.18.0.0/16, the range of Services") {
+		if st := w.status("cp1"); !strings.Contains(st.Waiting, "this server's network 198.18.7.0/24 overlaps 198.18.0.0/16, the range for Services") {
 			t.Errorf("cp1 waits for %q", st.Waiting)
 		}
 		w.boot("cp3")

@@ -126,8 +126,8 @@ func TestUserDataOpensNothing(t *testing.T) {
 		{"cp9", "it has no invitation", func(w *world, s *testServer) { s.joinCA = w.named(w.inits[0]).caHash() }},
 		{"cp10", "used up", func(w *world, s *testServer) { w.invite(s, 1, time.Hour) }},
 		{"cp11", "its invitation ended", func(w *world, s *testServer) { w.invite(s, 2, -time.Second) }},
-		{"cp12", "its invitation is damaged", func(w *world, s *testServer) { w.invite(s, 3, time.Hour); s.invitation = s.invitation[4:] }},
-		{"cp13", "signed by none of", func(w *world, s *testServer) { w.invite(s, 4, time.Hour); s.invitation = "Z" + s.invitation[1:] }},
+		{"cp12", "the invitation is corrupt", func(w *world, s *testServer) { w.invite(s, 3, time.Hour); s.invitation = s.invitation[4:] }},
+		{"cp13", "not signed by a key in", func(w *world, s *testServer) { w.invite(s, 4, time.Hour); s.invitation = "Z" + s.invitation[1:] }},
 	}
 	for _, late := range []string{"cp3", "w2"} {
 		t.Run("without "+late, func(t *testing.T) {

@@ -105,7 +105,7 @@ func lostDirectoryIsMadeAgain(t *testing.T, controlPlanes, workers int) {
 	w.named("cp1").skew.Store(int64(48 * time.Hour)) // a clock that is set hurries nobody
 	w.until(time.Minute+membership.DirectoryProbeInterval, "status to say that the directory does not answer", func() error {
 		for _, name := range planes {
-			if text := w.named(name).agent().session.Directory.Problem(); !strings.Contains(text, "counts as lost once the Lease") {
+			if text := w.named(name).agent().session.Directory.Problem(); !strings.Contains(text, "is considered lost once the Lease") {
 				return fmt.Errorf("%s says %v", name, text)
 			}
 		}
@@ -117,7 +117,7 @@ func lostDirectoryIsMadeAgain(t *testing.T, controlPlanes, workers int) {
 		}
 		return nil
 	})
-	if got := w.problemOf("cp1"); !strings.Contains(got, "one of them rebuilds it from Kubernetes, as generation 1") {
+	if got := w.problemOf("cp1"); !strings.Contains(got, "a control plane will rebuild it from Kubernetes as generation 1") {
 		t.Errorf("status says %q", got)
 	}
 	w.answering(10*time.Minute, 1, planes...)

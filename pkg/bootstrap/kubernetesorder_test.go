@@ -115,10 +115,10 @@ func TestOrderAnUpgrade(t *testing.T) {
 			want              string
 		}{
 			"no lock file": {"v1.36.8", "", "v1.37.1", nil, "Kubernetes v1.37.1 cannot be ordered without the digests of its programs: run `userdata lock`"},
-			"a minor back": {"v1.37.0", "", "v1.36.8", pinsOf("v1.36.8"), "the cluster runs Kubernetes v1.37.0, and a cluster does not go back"},
-			"a minor over": {"v1.35.8", "", "v1.37.1", pinsOf("v1.37.1"), "the cluster runs Kubernetes v1.35.8, and v1.37.1 would skip a minor version"},
+			"a minor back": {"v1.37.0", "", "v1.36.8", pinsOf("v1.36.8"), "the cluster runs Kubernetes v1.37.0 and cannot be downgraded"},
+			"a minor over": {"v1.35.8", "", "v1.37.1", pinsOf("v1.37.1"), "the cluster runs Kubernetes v1.35.8, and upgrading to v1.37.1 would skip a minor version"},
 			"a lost argument": {"v1.36.8", "etcd: {local: {extraArgs: [{name: experimental-memory-mlock, value: 'true'}]}}", "v1.37.1", pinsOf("v1.37.1"),
-				"etcd 3.7 refuses --experimental-memory-mlock"},
+				"etcd 3.7 does not accept --experimental-memory-mlock"},
 		} {
 			w.runs(row.running, row.more)
 			if r, err := w.ordering(true, row.to, row.pins); err != nil || r.Is != 0 || r.Upgrade != nil || !strings.HasPrefix(r.Refused, row.want) {

@@ -249,7 +249,7 @@ func problemRows() []problemRow {
 		}},
 		{"eligible that are no nodes", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {list: [cp1, CP1, cp_2, cp3.example.net]}", []string{
 			"11:22: spec.servers.eligible.list: lists 2 servers, but controlPlanes is 3 (list more servers, or lower controlPlanes)",
-			`11:33: warning: spec.servers.eligible.list[2]: "cp_2" matches no server: it cannot be a node name: '_' is none of a-z, 0-9, hyphen and dot (use the server's node name)`,
+			`11:33: warning: spec.servers.eligible.list[2]: "cp_2" matches no server: it is not a valid node name: invalid character '_': only a-z, 0-9, hyphens and dots are allowed (use the server's node name)`,
 		}},
 		{"eligible by address", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {list: [cp1, cp2, 10.99.14.9]}", []string{
 			"11:33: warning: spec.servers.eligible.list[2]: 10.99.14.9 is an IP address, but servers are selected by hostname (use the server's hostname)",
@@ -511,7 +511,7 @@ func problemRows() []problemRow {
 			"9:15: spec.static[0].match.serial: unknown key (valid keys: hostname, mac, address, all)",
 		}},
 		{"eligible is a server with a wrong name", strings.Replace(staticFile, "controlPlanes: 1", "controlPlanes: 1, eligible: {hostname: cp*}", 1), "hostname: cp1\n", "hostname: cp_1\n", []string{
-			`11:17: spec.static[0].hostname: "cp_1" cannot be a node name: '_' is none of a-z, 0-9, hyphen and dot (for example cp1 or cp1.example.net)`,
+			`11:17: spec.static[0].hostname: "cp_1" is not a valid node name: invalid character '_': only a-z, 0-9, hyphens and dots are allowed (for example cp1 or cp1.example.net)`,
 		}},
 		{"static, pods in its subnet", staticFile, "10.99.14.9/31, gateway: 10.99.14.8", "172.16.3.4/24, gateway: 172.16.3.1", []string{
 			"13:21: spec.static[0].addresses[0].address: server cp1 subnet 172.16.3.0/24 overlaps pod range 172.16.0.0/12, which is the default (set kubernetes.podSubnets to a range that does not overlap any other, such as [10.244.0.0/16])",

@@ -39,8 +39,8 @@ func TestCalled(t *testing.T) {
 func TestStaticNames(t *testing.T) {
 	for hostname, want := range map[string]string{
 		"cp1.dc1.example.net": "", "CP1": "", "cp1.": "",
-		"cp_1":      `"cp_1" cannot be a node name: '_' is none of`,
-		"localhost": `"localhost" names every server`,
+		"cp_1":      `"cp_1" is not a valid node name: invalid character '_'`,
+		"localhost": `"localhost" is not unique`,
 	} {
 		_, problems := Parse("c.yaml", []byte(strings.Replace(staticFile, "      hostname: cp1", "      hostname: "+hostname, 1)))
 		if err := Err(problems); (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {

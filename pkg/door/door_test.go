@@ -66,7 +66,7 @@ func TestDecide(t *testing.T) {
 		{Knock{}, changes{invited}, "invitation worker limit=1"},
 		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Now = c.Now.Add(time.Second) }}, "the invitation expired"},
 		{Knock{}, changes{invited, given(member.Admission{By: member.ByInvitation, Of: "0000000000000000"})}, "has reached its limit"},
-		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Spec.Servers.Enrol.Inviters = nil }}, "signed by none"},
+		{Knock{}, changes{invited, func(c *Cluster, _ *Knock) { c.Spec.Servers.Enrol.Inviters = nil }}, "not signed by a key"},
 
 		{Knock{HW: "hw-w1", Name: "w1"}, nil, "hardware as w1 worker limit=0"},
 		{Knock{HW: "hw-w1"}, nil, "hardware as w1 worker"},

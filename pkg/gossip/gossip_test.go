@@ -275,7 +275,7 @@ func TestJoinRefuses(t *testing.T) {
 	if err == nil {
 		t.Fatal("accepted")
 	}
-	for _, want := range []string{`instance id "cp1" is not`, `hardware ID is "x"`, "address is", "port is 0", "key has 5 bytes", `label is ""`} {
+	for _, want := range []string{`instance ID "cp1" is not`, `hardware ID is "x"`, "address is", "port is 0", "key has 5 bytes", `label is ""`} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("error lacks %q: %v", want, err)
 		}

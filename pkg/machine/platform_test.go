@@ -140,7 +140,7 @@ func TestPlatformDamagedCopy(t *testing.T) {
 	if err != nil || d.ID == "" {
 		t.Errorf("%+v, %v", d, err)
 	}
-	if !strings.Contains(logged.String(), "delete it, the metadata service has the original") {
+	if !strings.Contains(logged.String(), "delete it to fetch it again from the metadata service") {
 		t.Errorf("the log does not say that the copy was damaged: %s", &logged)
 	}
 	if again, err := readDevice(p.file); err != nil || again == nil || again.ID != d.ID {
@@ -170,7 +170,7 @@ func TestPlatformClone(t *testing.T) {
 	p.machine.Facts = func() (metadata.Facts, error) {
 		return metadata.Facts{Hardware: device.Hardware{MACs: []string{"68:05:ca:00:00:01"}}}, nil
 	}
-	if d, err := p.Device(t.Context(), func(error) {}); err == nil || !strings.Contains(err.Error(), "no usable metadata within") {
+	if d, err := p.Device(t.Context(), func(error) {}); err == nil || !strings.Contains(err.Error(), "no usable metadata after") {
 		t.Errorf("another machine is taken for %s: %v", d.Hostname, err)
 	}
 }

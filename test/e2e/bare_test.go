@@ -37,7 +37,7 @@ func TestBareServer(t *testing.T) {
 			return err
 		}
 		said := strings.Join(list[0].Preparation.Artefacts.Faults, "\n")
-		for _, want := range []string{s.dead + ": dial tcp ", s.corrupt + ": it is another file: its sha256 is ", s.slow + ": too slow: "} {
+		for _, want := range []string{s.dead + ": dial tcp ", s.corrupt + ": wrong file: sha256 is ", s.slow + ": too slow: "} {
 			if !strings.Contains(said, want) {
 				return fmt.Errorf("status does not say %q of the mirrors:\n%s", want, said)
 			}
@@ -102,7 +102,7 @@ func TestBareServerCorruptMirrors(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		for _, want := range []string{"kubelet cannot be downloaded: ", s.good + "/dl.k8s.io/release/v1.36.3/bin/linux/amd64/kubelet: it is another file: its sha256 is "} {
+		for _, want := range []string{"cannot download kubelet: ", s.good + "/dl.k8s.io/release/v1.36.3/bin/linux/amd64/kubelet: wrong file: sha256 is "} {
 			if !strings.Contains(list[0].Problem, want) {
 				return fmt.Errorf("the problem is %q, expected %q in it", list[0].Problem, want)
 			}

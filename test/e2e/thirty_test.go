@@ -87,20 +87,20 @@ func (c breaking) ofNetwork() []fault {
 	}
 	const link = " dev $(ip -o route show default | cut -d' ' -f5 | head -n 1)"
 	return []fault{
-		{"both routers are off", "cp1", "No router has a BGP session", c.drops("tcp dport 179")},
-		{"one router is off", "cp1", "The router 169.254.255.2 has no", c.drops("ip daddr 169.254.255.2")},
-		{"the routers do not hear one server", "cp1", "w1: a BGP session is down", c.drops(fmt.Sprint("ip saddr ", w1.Addr, " tcp dport 179"))},
-		{"a wrong MD5 password", "cp1", "BGP session.*MD5", func() func() { password("rig-tor", "other"); return func() { password("other", "rig-tor") } }},
-		{"the routers drop the Elastic IP", "cp1", "the endpoint .* does not answer", c.drops(fmt.Sprint("ip daddr ", rig.ElasticIP))},
-		{"the private network is down, the public one is up", "w1", "w1 reaches none .* private network", c.drops(fmt.Sprint("ip saddr ", w1.Addr), fmt.Sprint("ip daddr ", w1.Addr))},
-		{"a cable is out", "w2", "w2: the link .* has no carrier", c.unplugs(w2)},
-		{"two servers have one address", "cp1", "w1 also has .* that of w2", c.on("w1", fmt.Sprint("ip address add ", w2.Addr, "/32", link), fmt.Sprint("ip address del ", w2.Addr, "/32", link))},
-		{"the metadata service is gone", "cp1", "the metadata cannot be read", c.drops(fmt.Sprint("ip daddr ", rig.MetadataAddr))},
-		{"DNS is dead", "cp1", "w1: no DNS server answers", c.freezes("w1", "systemctl show -P MainPID dns")},
-		{"forwarding is switched off", "cp1", "w1: forwarding", c.on("w1", "echo 0 > /proc/sys/net/ipv4/ip_forward", "echo 1 > /proc/sys/net/ipv4/ip_forward")},
-		{"the BGP speaker is stopped", "cp1", "cp2: the BGP speaker does not run", c.stops("cp2", "muster-announce")},
-		{"the pod network's configuration is gone", "cp1", "w2: there is no pod network", c.hides("w2", "/etc/cni/net.d/*")},
-		{"a packet filter drops etcd's port", "cp1", "cp3: etcd runs, but has no leader.*2380", c.drops(fmt.Sprint("ip saddr ", cp3, " tcp dport 2380"), fmt.Sprint("ip daddr ", cp3, " tcp dport 2380"))},
+		{"both routers are down", "cp1", "All BGP sessions to all routers", c.drops("tcp dport 179")},
+		{"one router is down", "cp1", "All BGP sessions to router 169.254.255.2", c.drops("ip daddr 169.254.255.2")},
+		{"one server's BGP traffic is dropped", "cp1", "w1: a BGP session has been down", c.drops(fmt.Sprint("ip saddr ", w1.Addr, " tcp dport 179"))},
+		{"the BGP MD5 password is wrong", "cp1", "BGP session.*MD5", func() func() { password("rig-tor", "other"); return func() { password("other", "rig-tor") } }},
+		{"the routers drop traffic to the Elastic IP", "cp1", "the endpoint .* is unreachable", c.drops(fmt.Sprint("ip daddr ", rig.ElasticIP))},
+		{"the private network is down, but the public network is up", "w1", "w1 cannot reach any .* private network", c.drops(fmt.Sprint("ip saddr ", w1.Addr), fmt.Sprint("ip daddr ", w1.Addr))},
+		{"a cable is unplugged", "w2", "w2: interface .* has no carrier", c.unplugs(w2)},
+		{"two servers have the same address", "cp1", "w1 also has .* belongs to w2", c.on("w1", fmt.Sprint("ip address add ", w2.Addr, "/32", link), fmt.Sprint("ip address del ", w2.Addr, "/32", link))},
+		{"the metadata service is unreachable", "cp1", "cannot read metadata", c.drops(fmt.Sprint("ip daddr ", rig.MetadataAddr))},
+		{"the DNS server is unresponsive", "cp1", "w1: no DNS server is responding", c.freezes("w1", "systemctl show -P MainPID dns")},
+		{"IP forwarding is disabled", "cp1", "w1: IP forwarding", c.on("w1", "echo 0 > /proc/sys/net/ipv4/ip_forward", "echo 1 > /proc/sys/net/ipv4/ip_forward")},
+		{"the BGP speaker is stopped", "cp1", "cp2: the BGP speaker is not running", c.stops("cp2", "muster-announce")},
+		{"the CNI configuration is deleted", "cp1", "w2: the pod network is not configured", c.hides("w2", "/etc/cni/net.d/*")},
+		{"a firewall blocks the etcd peer port", "cp1", "cp3: etcd is running but has no leader.*2380", c.drops(fmt.Sprint("ip saddr ", cp3, " tcp dport 2380"), fmt.Sprint("ip daddr ", cp3, " tcp dport 2380"))},
 	}
 }
 
@@ -112,24 +112,24 @@ func (c breaking) ofServers() []fault {
 		askEtcd(c.t, c.formation, cp2, &struct{}{}, "maintenance/alarm", `{"action": "`+action+`", "alarm": "NOSPACE", "memberID": "`+c.etcdHeader(cp2)["member_id"]+`"}`)
 	}
 	return []fault{
-		{"a worker's kubelet is stopped", "cp1", "w1: the kubelet does not run", c.stops("w1", "kubelet")},
-		{"a control plane's kubelet hangs", "cp1", "cp2: the kubelet hangs", c.freezes("cp2", "pgrep -x kubelet")},
-		{"containerd is dead", "cp1", "w2: containerd does not run", c.stops("w2", "containerd")},
-		{"containerd hangs", "cp1", "cp3: containerd hangs", c.freezes("cp3", "pgrep -x containerd")},
-		{"an agent is stopped", "cp1", "w2: the server is on, but its agent does not run", c.stops("w2", "muster")},
-		{"no majority of the directory", "cp1", "cp2, cp3: the directory hangs", c.freezes("cp2 cp3", "systemctl show -P MainPID muster-directory")},
-		{"an API server hangs", "cp1", "cp2: the API server hangs", c.freezes("cp2", "pgrep -x kube-apiserver")},
-		{"a scheduler's manifest is gone", "cp1", "cp3: kube-scheduler does not run.*is missing", c.hides("cp3", manifests+"kube-scheduler.yaml")},
-		{"etcd has no space", "cp1", "etcd has no space", func() func() { alarm("ACTIVATE"); return func() { alarm("DEACTIVATE") } }},
-		{"a certificate has ended", "cp1", "cp2: the certificate .*apiserver.crt ended", c.on("cp2",
+		{"a worker's kubelet is stopped", "cp1", "w1: kubelet is not running", c.stops("w1", "kubelet")},
+		{"a control plane's kubelet hangs", "cp1", "cp2: kubelet is not responding", c.freezes("cp2", "pgrep -x kubelet")},
+		{"containerd is stopped", "cp1", "w2: containerd is not running", c.stops("w2", "containerd")},
+		{"containerd hangs", "cp1", "cp3: containerd is not responding", c.freezes("cp3", "pgrep -x containerd")},
+		{"an agent is stopped", "cp1", "w2: the server is up, but its agent is not running", c.stops("w2", "muster")},
+		{"the directory loses quorum", "cp1", "cp2, cp3: the directory is not responding", c.freezes("cp2 cp3", "systemctl show -P MainPID muster-directory")},
+		{"an API server hangs", "cp1", "cp2: the API server is not responding", c.freezes("cp2", "pgrep -x kube-apiserver")},
+		{"a scheduler manifest is deleted", "cp1", "cp3: kube-scheduler is not running.*is missing", c.hides("cp3", manifests+"kube-scheduler.yaml")},
+		{"etcd is out of space", "cp1", "etcd is out of space", func() func() { alarm("ACTIVATE"); return func() { alarm("DEACTIVATE") } }},
+		{"a certificate has expired", "cp1", "cp2: certificate .*apiserver.crt expired", c.on("cp2",
 			"cp "+pki+"apiserver.* /root; "+short+"; kubeadm certs renew apiserver --config /root/short.yaml", "mv /root/apiserver.* "+pki)},
-		{"an API server does not start", "cp1", "cp3: the API server (does not run|is not ready)", c.on("cp3",
+		{"an API server fails to start", "cp1", "cp3: the API server is not (running|ready)", c.on("cp3",
 			"cp "+manifests+"kube-apiserver.yaml /root; sed 's/--allow-privileged/--mistyped/' /root/kube-apiserver.yaml > "+manifests+"kube-apiserver.yaml", "mv /root/kube-apiserver.yaml "+manifests)},
-		{"a worker has no power", "cp1", "w1 has been silent", c.loses("w1")},
-		{"one power supply fails, of two servers", "cp1", "cp3, w2 are silent", c.loses("cp3", "w2")},
-		{"no majority of etcd", "cp1", "etcd has 1 of 3 members", c.loses("cp2", "cp3")},
+		{"a worker loses power", "cp1", "w1 is unreachable", c.loses("w1")},
+		{"two servers lose power together", "cp1", "cp3, w2 are unreachable", c.loses("cp3", "w2")},
+		{"etcd loses quorum", "cp1", "etcd has 1 of 3 members", c.loses("cp2", "cp3")},
 		{"a control plane's disk is full", "cp1", "cp2: the disk is full", c.on("cp2", fill, "rm /var/lib/etcd/filler")},
-		{"/var is read-only", "cp1", "w2: the file system of .* is read-only", func() func() {
+		{"/var is read-only", "cp1", "w2: .* is on a read-only file system", func() func() {
 			script := fmt.Sprintf(`at=$(findmnt -no TARGET -T %s); mount -o remount,errors=remount-ro $at; echo test > /sys/fs/ext4/$(basename $(findmnt -no SOURCE $at))/trigger_fs_error`, c.named("w2").HostPath("/var/lib/muster"))
 			_, err := machine.Output(c.ctx, "sh", "-ec", script)
 			c.must(err)
@@ -146,6 +146,9 @@ s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.77", 53))
 while True:
     q, at = s.recvfrom(512); s.sendto(q[:2] + bytes([0x81, 0x83]) + q[4:], at)'`
 
+// timestamp matches the times in a message, which would differ in every generated table.
+var timestamp = regexp.MustCompile(`([A-Z][a-z]{2} \d+|\d{4}-\d\d-\d\d) \d\d:\d\d(:\d\d)? UTC`)
+
 // TestThirtyFaults wants the first line of status to name the cause of 28, within 15 seconds.
 func TestThirtyFaults(t *testing.T) {
 	c := breaking{lives(t, shape{controlPlanes: 3, workers: 2, public: true, services: true, closed: true, metrics: metricsAt, kubernetes: []string{"encryptSecrets: true"}})}
@@ -153,7 +156,7 @@ func TestThirtyFaults(t *testing.T) {
 	t.Run("looks", func(t *testing.T) { testLooks(t, c.formation) })
 	c.t = t
 	c.sh(c.named("w1"), "systemctl start kubelet") // should that have failed
-	table, right := "| fault | asked on | the first line of `bootstrap status` | names it after |\n|---|---|---|---|\n", 0
+	table, right := "| fault | queried on | first line of `bootstrap status` | detected after |\n|---|---|---|---|\n", 0
 	for _, f := range append(c.ofNetwork(), c.ofServers()...) {
 		for _, name := range []string{"cp1", f.askedOn} {
 			c.sh(c.named(name), "bootstrap status --watch --timeout 4m")
@@ -172,7 +175,7 @@ func TestThirtyFaults(t *testing.T) {
 		if took := time.Since(began); err == nil && took <= 15*time.Second {
 			verdict, right = fmt.Sprintf("%.1f s", took.Seconds()), right+1
 		}
-		line := fmt.Sprintf("| %s | %s | %s | %s |\n", f.what, f.askedOn, strings.TrimPrefix(first, "PROBLEM: "), verdict)
+		line := fmt.Sprintf("| %s | %s | %s | %s |\n", f.what, f.askedOn, timestamp.ReplaceAllString(strings.TrimPrefix(first, "PROBLEM: "), "TIME"), verdict)
 		t.Log(line)
 		if table += line; mend != nil {
 			mend()

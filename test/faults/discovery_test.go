@@ -46,7 +46,7 @@ func TestDiscoveryFails(t *testing.T) {
 	r := beginFound(t, "{dns: nobody.lab}, {static: [10.77.0.240]}, {subnet: 10.77.0.8/29}", "cp1", "w1", "w2")
 	r.guide()
 	r.on("cp1")
-	r.said("cp1", "discovery by dns nobody.lab: nobody.lab does not exist, according to the resolver "+balancerIP.String())
+	r.said("cp1", "discovery by dns nobody.lab: nobody.lab does not exist according to resolver "+balancerIP.String())
 	r.on("w1", "w2")
 	r.formed()
 	r.foundBy("subnet 10.77.0.8/29")

@@ -147,7 +147,7 @@ func TestTenWays(t *testing.T) {
 		{"cp9", "", "it has no invitation", joining},
 		{"cp9", "", "its invitation is used up", r.invited(1, time.Hour)},
 		{"cp9", "", "its invitation ended", r.invited(3, -time.Second)},
-		{"cp9", "", "signed by none of", damaged},
+		{"cp9", "", "not signed by a key in", damaged},
 	}
 	for round := range 2 {
 		for _, way := range ways {

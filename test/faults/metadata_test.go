@@ -75,10 +75,10 @@ func TestMetadata(t *testing.T) {
 	}
 	began := time.Now()
 	r.on()
-	r.said("cp1", "the platform's metadata of this server", "the metadata service hung up")
-	r.said("w1", "is in trouble: it answers 500")
+	r.said("cp1", "the platform's metadata of this server", "the metadata service closed the connection")
+	r.said("w1", "is failing: it returned 500")
 	r.said("cp2", "the document has no BGP neighbours")
-	foreign := []string{"the metadata describes another server: cp3 (cp3) has MAC " + r.by["cp3"].Hardware, "this machine has " + r.by["w2"].Hardware}
+	foreign := []string{"the metadata describes a different server: cp3 (cp3) has MAC " + r.by["cp3"].Hardware, "this machine has " + r.by["w2"].Hardware}
 	r.said("w2", foreign...)
 	r.formed("cp1", "cp2", "cp3", "w1")
 	r.Logf("four formed without the fifth after %s, of which the service was down for %s", time.Since(began).Round(time.Second), down)
@@ -118,7 +118,7 @@ func TestVendors(t *testing.T) {
 	r.on()
 	r.formed()
 	for name, form := range forms {
-		if want := "msg=metadata platform=" + form + " why=\"" + r.plan.Metadata + " answers as " + form + "\""; !r.journalHas(name, want) {
+		if want := "msg=metadata platform=" + form + " why=\"" + r.plan.Metadata + " responds as " + form + "\""; !r.journalHas(name, want) {
 			t.Errorf("%s: the journal lacks %s", name, want)
 		}
 	}

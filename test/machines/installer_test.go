@@ -59,5 +59,5 @@ func TestInstaller(t *testing.T) {
 
 	s.chain(t, "")
 	s.more[len(s.more)-1] = "virtio-blk-pci,drive=disk" // the network comes first
-	s.bootsTo(t, "installed already")
+	s.bootsTo(t, "already installed")
 }

@@ -135,13 +135,13 @@ func TestForms(t *testing.T) {
 // status shows.
 func TestFaults(t *testing.T) {
 	for fault, want := range map[string]string{
-		"{kind: absent}":            "it answers 404",
-		"{kind: broken}":            "is in trouble: it answers 500",
-		"{kind: truncated}":         "is cut off after",
-		"{kind: refused}":           "hung up",
+		"{kind: absent}":            "it returned 404",
+		"{kind: broken}":            "is failing: it returned 500",
+		"{kind: truncated}":         "is truncated after",
+		"{kind: refused}":           "closed the connection",
 		"{kind: slow, delay: 20ms}": "",
 		"{kind: absent, for: 1ns}":  "", // is over before it begins
-		"{kind: swapped, of: cp2}":  "describes another server: cp2 (other) has MAC 40:a6:b7:00:00:02, this machine has 40:a6:b7:00:00:01",
+		"{kind: swapped, of: cp2}":  "describes a different server: cp2 (other) has MAC 40:a6:b7:00:00:02, but this machine has 40:a6:b7:00:00:01",
 		"{kind: swapped, of: cp9}":  "no server is called",
 	} {
 		_, url := serve(t, here, fault)

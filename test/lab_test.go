@@ -13,7 +13,7 @@ import (
 	lab "github.com/mustermetal/muster/test/rig/metadata"
 )
 
-// lookAtLab serves the inventory of the page, and asks as each of its servers does.
+// lookAtLab serves the example inventory in docs/testing.md, and fetches each server's metadata.
 func lookAtLab(t *testing.T, dir string) {
 	path := filepath.Join(dir, "lab.yaml")
 	servers, err := lab.Load(path)

@@ -81,18 +81,19 @@ func corpus(t *testing.T) string {
 	}
 	var b strings.Builder
 	b.WriteString(regexp.MustCompile(`\$\([^"]*\)|\$[a-z]+|\$\{[^}]*\}`).ReplaceAllString(string(script), placeholder))
-	for _, dir := range []string{"../pkg/*/*.go", "../cmd/bootstrap/*.go"} {
-		files, err := filepath.Glob(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, path := range files {
-			if strings.HasSuffix(path, "_test.go") {
-				continue
+	for _, dir := range []string{"../pkg", "../cmd/bootstrap"} {
+		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+			switch {
+			case err != nil:
+				return err
+			case d.IsDir() && d.Name() == "testdata":
+				return fs.SkipDir
+			case d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
+				return nil
 			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
 			if err != nil {
-				t.Fatal(err)
+				return err
 			}
 			ast.Inspect(file, func(n ast.Node) bool {
 				if e, ok := n.(ast.Expr); ok {
@@ -100,6 +101,10 @@ func corpus(t *testing.T) string {
 				}
 				return true
 			})
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 	}
 	return b.String()
@@ -152,7 +157,7 @@ func TestStatusInTheGuide(t *testing.T) {
 // TestLinks follows every relative link of the documents, headings included.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	for _, path := range documents(t) {
+	for _, path := range append(documents(t), "../CONTRIBUTING.md", "../SECURITY.md") {
 		data, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -172,6 +177,24 @@ func TestLinks(t *testing.T) {
 			} else if heading != "" && !slices.Contains(headings(string(linked)), heading) {
 				t.Errorf("%s links to %s, which has no such heading", path, m[1])
 			}
+		}
+	}
+}
+
+// TestIndexListsEveryPage keeps every page reachable from docs/README.md.
+func TestIndexListsEveryPage(t *testing.T) {
+	index, err := os.ReadFile("../docs/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range documents(t) {
+		page, inDocs := strings.CutPrefix(path, "../docs/")
+		// A subdirectory's own README lists its other pages.
+		if !inDocs || page == "README.md" || strings.Contains(page, "/") && filepath.Base(page) != "README.md" {
+			continue
+		}
+		if !strings.Contains(string(index), "]("+page) {
+			t.Errorf("docs/README.md does not link to %s", page)
 		}
 	}
 }
@@ -210,10 +233,10 @@ func headings(text string) []string {
 	return out
 }
 
-// TestArchitectureHasTheFloors compares the table in docs/architecture.md with
+// TestSourceGuideHasTheLayers compares the table in docs/source.md with
 // the one that TestFloors enforces.
-func TestArchitectureHasTheFloors(t *testing.T) {
-	data, err := os.ReadFile("../docs/architecture.md")
+func TestSourceGuideHasTheLayers(t *testing.T) {
+	data, err := os.ReadFile("../docs/source.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -228,10 +251,10 @@ func TestArchitectureHasTheFloors(t *testing.T) {
 			t.Fatal(err)
 		}
 		for pkg := range strings.SplitSeq(row[2], ",") {
-			got[strings.TrimSpace(pkg)] = floor
+			got[strings.Trim(pkg, " `")] = floor
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("floors in docs/architecture.md (-enforced +written):\n%s", diff)
+		t.Errorf("layers in docs/source.md (-enforced +written):\n%s", diff)
 	}
 }

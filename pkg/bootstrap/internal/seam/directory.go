@@ -10,15 +10,15 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// DirectoryRun says which directory a server runs, and how it starts.
+// DirectoryRun specifies which directory a server runs and how it starts.
 type DirectoryRun struct {
 	plan.Directory
 	Address netip.Addr
 	Peers   []netip.Addr // the other control planes
-	Make    bool         // the Lease lets this server make this generation
+	Make    bool         // the Lease allows this server to create this generation
 }
 
-// Directory is the dqlite directory of this server, a unit of its own.
+// Directory is this server's dqlite directory, which runs in its own systemd unit.
 type Directory interface {
 	DirectoryUnit
 	Rows
@@ -27,84 +27,84 @@ type Directory interface {
 	Admissions
 }
 
-// DirectoryUnit starts and stops it.
+// DirectoryUnit starts and stops the directory.
 type DirectoryUnit interface {
-	// Generation is the highest of an epoch that this server began to run.
+	// Generation returns the highest generation that this server has started in the epoch.
 	Generation(epoch uint64) (uint64, error)
-	// Start brings it up and returns when it answers. Without peers only the one
-	// who may make it has one that starts.
+	// Start starts the directory and blocks until it responds. Without peers, it starts only on the server
+	// that may create it.
 	Start(ctx context.Context, run DirectoryRun) error
-	// Stop ends what runs of it here.
+	// Stop stops the directory on this server.
 	Stop(ctx context.Context) error
 }
 
-// Rows are the members in it.
+// Rows reads and writes the directory's members.
 type Rows interface {
-	// BindKey binds an instance to the first key it enrols with; another one
-	// wraps agent.ErrRefused.
+	// BindKey binds an instance to the first key that it enrols with. For any other key, the error wraps
+	// agent.ErrRefused.
 	BindKey(ctx context.Context, inst, hw, keyHash string) error
-	// ClaimRole wraps agent.ErrSurplus for a server of other hardware than the
-	// expect ones that have rows, until it is approved; expect 0 is no limit. It
-	// wraps agent.ErrRefused for an instance that was removed.
+	// ClaimRole assigns a role. Once the expected number of servers is listed, the error for any other
+	// hardware wraps agent.ErrSurplus until it is approved; an Expect of 0 means no limit. For a removed
+	// instance, the error wraps agent.ErrRefused.
 	ClaimRole(ctx context.Context, claim member.Claim) (member.Role, error)
 	Approve(ctx context.Context, hw string) error
-	// Remove permanently removes a member, by its name; without do it only looks. It
-	// wraps agent.ErrRefused when it must stay, and goes on where it was interrupted.
+	// Remove permanently removes the named member; if do is false, it is a dry run. The error wraps
+	// agent.ErrRefused if the member must not be removed. An interrupted removal is resumed.
 	Remove(ctx context.Context, name string, do bool) (member.Removal, error)
 	Members(ctx context.Context) ([]member.Member, error)
-	// SetPhase of an instance without a row wraps agent.ErrRefused.
+	// SetPhase records the phase of an instance. The error wraps agent.ErrRefused if it is not listed.
 	SetPhase(ctx context.Context, inst string, phase member.Phase, detail string) error
-	// Records are what a lost directory is made again from; Restore gives rows to
-	// members that have none.
+	// Records returns the data from which a lost directory can be rebuilt.
 	Records(ctx context.Context) ([]member.Record, error)
+	// Restore adds rows for the members that have none.
 	Restore(ctx context.Context, records []member.Record) error
 }
 
-// JoinTurns let one control plane at a time change the members of etcd.
+// JoinTurns lets one control plane at a time change the etcd membership.
 type JoinTurns interface {
 	AcquireJoin(ctx context.Context, inst string) (agent.JoinTurn, error)
 	RenewJoin(ctx context.Context, inst string, token int64) error
 	ReleaseJoin(ctx context.Context, inst string, token int64) error
 }
 
-// Specs are the revisions of the cluster's spec.
+// Specs stores the revisions of the cluster's spec.
 type Specs interface {
-	// Spec is the newest revision, nil when there is none yet; without its text when it
-	// is the known one. -1 is none.
+	// Spec returns the latest revision, or nil if there is none yet. The text is omitted if the revision
+	// equals known; pass -1 if no revision is known.
 	Spec(ctx context.Context, known int64) (*member.Spec, error)
-	// WriteSpec writes a revision that comes after the expected one, and wraps
-	// agent.ErrRefused when somebody else was faster. RestoreSpec brings one back,
-	// unless there is the same or a higher one.
+	// WriteSpec writes the revision after the expected one. The error wraps agent.ErrRefused on a
+	// conflict.
 	WriteSpec(ctx context.Context, spec member.Spec, expected uint64) error
+	// RestoreSpec restores a revision, unless the same or a later one exists.
 	RestoreSpec(ctx context.Context, spec member.Spec) error
 }
 
-// Revisions keeps the revision of the cluster's spec that this server runs by.
+// Revisions stores this server's active revision of the cluster's spec.
 type Revisions interface {
-	// Running is the one that this run began with, and what hinders one that was kept;
-	// revision 0 is the server's own cluster file.
+	// Running returns the revision that this run started with, and an error if a stored revision cannot be
+	// used. Revision 0 is the server's own cluster file.
 	Running() (member.Spec, error)
-	// Check says why this server could not run by a spec.
+	// Check returns an error if this server cannot use the spec.
 	Check(text string) error
-	// Keep makes a revision durable, so that the next start runs by it, and says
-	// whether that is anything else than what runs.
+	// Keep persists a revision for the next start, and reports whether it differs from the active one.
 	Keep(spec member.Spec) (differs bool, err error)
 }
 
-// Authority is the Kubernetes API of this control plane, as the authority over the
-// directory: which generation of it stands, and what a new one is made from.
+// Authority is this control plane's Kubernetes API as the source of truth for the directory. It records
+// the current generation and the data from which a new one is built.
 type Authority interface {
 	Lease(ctx context.Context) (l plan.Lease, found bool, err error)
-	// WriteLease creates a Lease without version, and replaces one that still has
-	// its version; written is false when another was faster.
+	// WriteLease creates the Lease if l has no version, and otherwise updates it if the version still
+	// matches. written is false on a conflict.
 	WriteLease(ctx context.Context, l plan.Lease) (written bool, err error)
-	// Founded is when the cluster was made.
+	// Founded returns the cluster's creation time.
 	Founded(ctx context.Context) (time.Time, error)
 	Mirrored(ctx context.Context) ([]member.Record, error)
-	// Mirror adds and changes records, and takes those of the instances gone away.
+	// Mirror adds or updates records, and deletes those of the instances in gone.
 	Mirror(ctx context.Context, records []member.Record, gone ...string) error
-	// ConfigMap reads one of kube-system; WriteConfigMap replaces one that still has
-	// its version, or makes one without, and returns no version when another was faster.
+	// ConfigMap reads a ConfigMap in kube-system.
 	ConfigMap(ctx context.Context, name string) (data map[string]string, version string, err error)
+	// WriteConfigMap creates the ConfigMap if version is empty, and otherwise updates it if the version
+	// still matches. next is empty on a conflict.
 	WriteConfigMap(ctx context.Context, name string, data map[string]string, version string) (next string, err error)
 }

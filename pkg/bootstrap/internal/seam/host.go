@@ -10,56 +10,56 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Metadata reads what the platform says of this server, from the service or,
-// after a reboot with the service down, from the copy on disk.
+// Metadata reads this server's platform metadata from the metadata service, or from the copy on disk if
+// the service is down after a reboot.
 type Metadata interface {
-	// Device returns a complete document, or the last error at the deadline.
-	// report hears of each failed attempt.
+	// Device returns a complete document, or the last error once the deadline passes. report is called for
+	// each failed attempt.
 	Device(ctx context.Context, report func(error)) (device.Device, error)
 }
 
-// Outward tells listeners outside how far this server is. It never makes anybody
-// wait: what cannot be told is lost.
+// Outward reports this server's progress to external listeners. It never blocks: notifications that cannot
+// be delivered are dropped.
 type Outward interface {
 	Tell(n member.Notice)
-	Aim(at string) // where the platform listens
+	Aim(at string) // sets the platform's events URL
 	Run(ctx context.Context) error
 }
 
-// Journal remembers across power loss which steps are done.
+// Journal records completed steps so that they survive a power loss.
 type Journal interface {
-	// Enter begins an epoch, unless it is under way: what was done in an earlier
-	// one does not count.
+	// Enter starts an epoch, unless it is already the current one. Steps completed in earlier epochs no
+	// longer count.
 	Enter(epoch uint64) error
 	Done(step string) bool
 	Finish(step string) error
 }
 
-// Host prepares the machine: sysctls, containerd, kubelet, artefacts.
+// Host prepares the machine: sysctls, containerd, kubelet and artifacts.
 type Host interface {
 	Prepare(ctx context.Context, report func(member.Preparation)) error
 }
 
-// Clock says whether this server's clock may be trusted for certificates.
+// Clock reports whether this server's clock can be trusted for certificates.
 type Clock interface {
 	Synchronised() (bool, error)
 }
 
-// Settled is this server's identity with the state it takes part with.
+// Settled is this server's resolved identity and its initial election state.
 type Settled struct {
 	Self
 	State  election.State
 	Origin election.Origin
-	Text   string // for a person, when there is something to say
-	// Evidence names traces of a cluster on the disk.
+	Text   string // optional message for the operator
+	// Evidence lists traces of a cluster that were found on the disk.
 	Evidence string
-	// Buried says why nothing on this disk may start, until a reset; a sentence.
+	// Buried, if set, explains why nothing on this disk may start until it is reset.
 	Buried string
-	Boot   string // the kernel's boot id
-	Stands bool   // GO was confirmed in this boot already
+	Boot   string // the kernel's boot ID
+	Stands bool   // GO has already been confirmed since this boot
 }
 
-// Self is who this server is to its peers.
+// Self identifies this server to its peers.
 type Self struct {
 	Inst, HW string
 	Node     plan.Node
@@ -67,30 +67,30 @@ type Self struct {
 	Eligible bool
 }
 
-// Doctor checks this server, and tells those who are at it.
+// Doctor runs health checks on this server and notifies its local users.
 type Doctor interface {
-	// Failed runs the checks that are due, and says which fail.
+	// Failed runs the checks that are due, and returns those that fail.
 	Failed(ctx context.Context, p Patient, how Asked) []member.Check
 	Addresses() []netip.Addr
-	// Unreached tries ports of another server.
+	// Unreached probes ports on another server, and returns those that are unreachable.
 	Unreached(ctx context.Context, at netip.Addr, ports []uint16) []uint16
-	// Notice puts a line on the console and into the message of the day.
+	// Notice writes a line to the console and to the message of the day.
 	Notice(ctx context.Context, line string) error
-	// Support packs journals, states and plans, without secrets.
+	// Support returns an archive of logs, state and plans, without secrets.
 	Support(ctx context.Context) ([]byte, error)
 	Marks() []member.Mark
 	KeepMarks(all []member.Mark) error
 }
 
-// Asked says who wants the checks.
+// Asked holds the options for a run of the checks.
 type Asked struct {
-	Hurry  bool // slow ones tell what they found last
-	Person bool // also those that bother others run now
+	Hurry  bool // slow checks return their cached result
+	Person bool // requested by an operator, so checks that put load on other servers run too
 }
 
-// Patient is what the checks need to know of this server.
+// Patient is the target of the checks: what they need to know about this server.
 type Patient struct {
 	Self
-	Role   member.Role // once it is a node
-	Speaks bool        // by BGP
+	Role   member.Role // set once the server is a node
+	Speaks bool        // the server runs a BGP speaker
 }

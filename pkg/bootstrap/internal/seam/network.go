@@ -10,70 +10,68 @@ import (
 	"github.com/mustermetal/muster/pkg/services"
 )
 
-// SpeakerState is what the speaker says of itself.
+// SpeakerState is the state that the speaker reports.
 type SpeakerState struct {
 	Peers    []member.PeerStatus
-	Services int // addresses of Services that routers hear of
+	Services int // number of Service addresses announced to routers
 }
 
-// Assigner gives Services of type LoadBalancer their addresses, as a control plane.
+// Assigner assigns addresses to Services of type LoadBalancer. It runs on control planes.
 type Assigner interface {
-	// Run does so until ctx ends; report hears how it stands whenever it looked.
+	// Run assigns addresses until ctx is done. report is called after each pass.
 	Run(ctx context.Context, self Self, report func(member.AssigningStatus))
-	// Stranded are the Services, with their addresses, that use a pool which is in the one
-	// network and not in the other.
+	// Stranded lists the Services, with their addresses, that use a pool which is in was but not in is.
 	Stranded(ctx context.Context, was, is cluster.Network) ([]string, error)
 }
 
-// Network puts addresses on lo and routes in the table, and heals them.
+// Network configures addresses on lo and routes, and repairs them if they drift.
 type Network interface {
 	Apply(ctx context.Context, n plan.Network) error
-	Set(n plan.Network) // what Run keeps
-	// Reject has Run answer packets that no Service takes.
+	Set(n plan.Network) // sets the desired state for Run
+	// Reject makes Run reject packets that match no Service.
 	Reject(strays []plan.Stray)
 	Run(ctx context.Context) error
-	Addresses() ([]netip.Prefix, error) // Elastic IPs of ours on lo now
-	// RPFilterWarning is a sentence when the kernel, as it is set, drops what comes
-	// for an Elastic IP to the link of the private address, else "".
+	Addresses() ([]netip.Prefix, error) // muster's Elastic IPs that are currently on lo
+	// RPFilterWarning returns a warning if the kernel's reverse path filter drops Elastic IP traffic that
+	// arrives on the link with the private address, and "" otherwise.
 	RPFilterWarning(private netip.Addr) (string, error)
 	// RemoveAddress deletes an Elastic IP and destroys the sockets bound to it.
 	RemoveAddress(ctx context.Context, p netip.Prefix) error
 }
 
-// Firewall keeps strangers from the ports of Kubernetes and muster.
+// Firewall restricts access to the ports of Kubernetes and muster.
 type Firewall interface {
 	Set(f plan.Firewall)
-	// Run keeps what was set until ctx ends; report hears how it stands whenever that
-	// changes.
+	// Run enforces the configured rules until ctx is done. report is called whenever the status changes.
 	Run(ctx context.Context, report func(member.FirewallStatus)) error
 }
 
-// Speaker is the BGP speaker, a unit of its own.
+// Speaker controls the BGP speaker, which runs in its own systemd unit.
 type Speaker interface {
-	// Start has it run by a plan. plan.ErrOldSpeaker: it was started before this release
-	// was installed, and has the plan without Services; Renew starts it anew.
+	// Start runs the speaker with the given plan. It returns plan.ErrOldSpeaker if the running speaker
+	// predates this release, in which case the speaker gets the plan without Services.
 	Start(ctx context.Context, a plan.Announcement) error
+	// Renew restarts the speaker with the given plan.
 	Renew(ctx context.Context, a plan.Announcement) error
 	Stop(ctx context.Context) error
-	// Planned returns the addresses of Services in the plan that lies there, if one does.
+	// Planned returns the Service addresses in the stored plan. planned is false if there is no plan.
 	Planned() (services []plan.ServiceAddress, planned bool, err error)
-	// Withhold orders the speaker to withdraw a prefix, or lets it announce again.
+	// Withhold tells the speaker to withdraw a prefix, or allows it to announce the prefix again.
 	Withhold(ctx context.Context, p netip.Prefix, withheld bool) error
 	State(ctx context.Context) (SpeakerState, error)
 }
 
-// Health watches the API server of this server: each value is its health from
-// then on.
+// Health watches the local API server. Each value on the channel is its new health state.
 type Health interface {
 	Watch(ctx context.Context, url, caFile string) <-chan bool
 }
 
-// ServiceWatch is what Kubernetes tells the kubelet of this server, until ctx ends. changed
-// gets all there is, at first and after each change; lost hears why none is seen now,
-// until changed is called again.
+// ServiceWatch watches Kubernetes with the kubelet's credentials until ctx is done. changed is called with
+// the full state, initially and after each change. lost is called with the error when the watch fails; the
+// state is then unknown until changed is called again.
 type ServiceWatch interface {
-	// FollowServices is about Services of type LoadBalancer.
+	// FollowServices watches Services of type LoadBalancer.
 	FollowServices(ctx context.Context, changed func([]services.Service), lost func(error))
-	// FollowLabels is about those of a node; there is false when there is no such node.
+	// FollowLabels watches a node's labels. there is false if the node does not exist.
 	FollowLabels(ctx context.Context, node string, changed func(labels map[string]string, there bool), lost func(error))
 }

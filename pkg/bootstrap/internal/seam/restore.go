@@ -10,37 +10,40 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// RestoreVote is this server's part in the vote on restores of etcd.
+// RestoreVote is this server's participant in the vote on etcd restores.
 type RestoreVote interface {
 	State() (election.RestoreState, error)
-	// Learn asks some servers what was decided.
+	// Learn asks the given peers which restores were decided.
 	Learn(ctx context.Context, peers []agent.Peer) error
-	// Order says what an order would do, also with an error, and with yes has it decided.
+	// Order describes the effect of a restore request, even if it returns an error. If yes is set, it also
+	// puts the request to the vote.
 	Order(ctx context.Context, o agent.RestoreOrder, yes bool) ([]string, error)
-	// Members are those that were last kept, for when the directory does not answer.
+	// Members returns the cached member list, for use when the directory is unavailable.
 	Members() []member.Record
 	KeepMembers(all []member.Record) error
 }
 
-// Restorer does on this server what was decided. Each method may be called again.
+// Restorer carries out a decided restore on this server. All methods are idempotent.
 type Restorer interface {
-	// Stop ends the kubelet and the control plane.
+	// Stop stops the kubelet and the control plane components.
 	Stop(ctx context.Context) error
-	// SetAside moves the data of etcd to a name; Restore also gives it that of a life.
+	// SetAside renames the etcd data to the given name.
 	SetAside(ctx context.Context, name string) error
+	// Restore sets the etcd data aside and replaces it with the data of the given restore.
 	Restore(ctx context.Context, life election.Life, aside string) error
-	// Saved is what a new server takes from the snapshot, and Rebuild makes it a control plane.
+	// Saved returns the state that a new server takes from the snapshot.
 	Saved(life election.Life) (Saved, error)
+	// Rebuild turns that new server into a control plane.
 	Rebuild(ctx context.Context, n plan.Node, life election.Life) error
-	// Discard removes unpacked snapshots, but for one that is being restored.
+	// Discard removes unpacked snapshots, except one that is being restored.
 	Discard() error
 }
 
-// RestoreReconciler is a Restorer that also repairs what a restore rewinds besides the cluster's
-// objects. Each method may be called again.
+// RestoreReconciler is a Restorer that also repairs what a restore rewinds besides the cluster's objects.
+// All methods are idempotent.
 type RestoreReconciler interface {
-	// Reopen lets the restored etcd take writes, and returns the CA certificates if they were
-	// renewed after the snapshot.
+	// Reopen makes the restored etcd writable, and returns the CA certificates if they were renewed after
+	// the snapshot.
 	Reopen(ctx context.Context, life election.Life) (renewedCAs []byte, err error)
 	// Reconcile returns kubeadm's ClusterConfiguration with the settings of this server, and with
 	// version unless that is empty. life is zero outside a restore.
@@ -49,11 +52,11 @@ type RestoreReconciler interface {
 	AdoptKeys(keys encryption.Keys) error
 }
 
-// Saved is what a control plane knew when it saved a snapshot.
+// Saved is a control plane's state at the time that it saved a snapshot.
 type Saved struct {
 	Fence      election.State
 	AgentCA    []byte       // certificate and key
-	Keys       []byte       // the members', where they have changed
+	Keys       []byte       // the member keys, if they were rotated
 	Spec       *member.Spec // nil before the first apply
 	Members    []member.Record
 	Kubernetes string // version

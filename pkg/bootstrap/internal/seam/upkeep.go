@@ -10,7 +10,7 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Upkeep is what the flow uses of a server to keep a running cluster.
+// Upkeep holds the adapters that the agent uses to maintain a running cluster.
 type Upkeep struct {
 	Turns     Turns
 	Programs  Programs
@@ -20,134 +20,138 @@ type Upkeep struct {
 	Etcd      EtcdData
 	Snapshots Snapshots
 	Restorer  Restorer
-	Disk      DiskSpace // nil is never full
+	Disk      DiskSpace // nil disables disk space checks
 
 	Defragmenter Defragmenter
 }
 
-// DiskSpace knows the file systems of this server.
+// DiskSpace checks the free space on this server's file systems.
 type DiskSpace interface {
 	// CheckSpace returns an error if writing bytes below path would make the kubelet evict pods.
 	CheckSpace(path string, bytes int64) error
 }
 
-// Turn is this server's turn for a task; empty when it has none.
+// Turn is this server's upkeep turn. It is empty if the server has none.
 type Turn struct {
 	Task  member.Task `json:"task,omitempty"`
-	Goal  string      `json:"goal,omitempty"`  // a version, the boot to end, or certificates
-	Begun bool        `json:"begun,omitempty"` // from here on it is finished, whatever happens
+	Goal  string      `json:"goal,omitempty"`  // a version, the ID of the boot to end, or certificates
+	Begun bool        `json:"begun,omitempty"` // once set, the task always runs to completion
 }
 
-// Turns keeps it across reboots.
+// Turns persists the turn across reboots.
 type Turns interface {
 	Load() (Turn, error)
 	Save(t Turn) error
 }
 
-// Programs are the versions of Kubernetes on this server, those that do not run included.
+// Programs manages the Kubernetes versions on this server, including inactive ones.
 type Programs interface {
-	// Fetch returns when programs and images of a version are here, verified. It changes
-	// nothing that runs.
+	// Fetch downloads and verifies the binaries and images of a version. It does not affect anything that
+	// is running.
 	Fetch(ctx context.Context, u plan.Upgrade) error
-	// Take fetches and installs them, on a server that is no node yet.
+	// Take fetches and installs a version on a server that is not a node yet.
 	Take(ctx context.Context, u plan.Upgrade) error
 }
 
-// Upgrades bring this node to another version of Kubernetes, or back.
+// Upgrades upgrades this node to another Kubernetes version, or rolls it back.
 type Upgrades interface {
-	// Versions are those installed; a worker has no API server.
+	// Versions returns the installed versions. A worker has no API server.
 	Versions(ctx context.Context) (kubelet, apiServer string, err error)
-	// Edits names what was changed by hand in the manifests, and would be lost.
+	// Edits lists manual changes to the manifests that an upgrade would overwrite.
 	Edits(ctx context.Context) ([]string, error)
-	// Begin notes the version and the way back. GoOn does the next stage, until Last says that
-	// it is over; Forget removes the note.
+	// Begin records the target version and what a rollback needs.
 	Begin(ctx context.Context, to string) error
+	// GoOn runs the next stage. Call it until Last reports that the upgrade has finished.
 	GoOn(ctx context.Context, n plan.Node) error
 	Last() (plan.UpgradeState, error)
+	// Forget deletes the record that Begin wrote.
 	Forget() error
 }
 
 // System is the operating system.
 type System interface {
-	Boot() string         // names this boot
-	RebootReason() string // "" when it needs none
-	FullDisk() string     // a path, "" when there is room
+	Boot() string         // identifies the current boot
+	RebootReason() string // "" if no reboot is required
+	FullDisk() string     // the path of a full file system, or ""
 	Reboot(ctx context.Context) error
 }
 
-// CARenewal gives the CAs new certificates for the same keys.
+// CARenewal issues new CA certificates for the existing keys.
 type CARenewal interface {
-	End() time.Time // of the first CA on this server
+	End() time.Time // earliest expiry of a CA on this server
 	Issue(now time.Time) (certificates []byte, until time.Time, err error)
 	Newer(certificates []byte) bool
-	// Install also restarts what has read the former ones.
+	// Install installs the certificates and restarts the components that loaded the old ones.
 	Install(ctx context.Context, certificates []byte, controlPlane bool) error
 }
 
-// EtcdData is the member of etcd on this server.
+// EtcdData inspects and repairs this server's etcd member.
 type EtcdData interface {
 	Leads(ctx context.Context) bool
-	// Ask is what the members at some addresses say of themselves.
+	// Ask returns the status that the members at the given addresses report.
 	Ask(ctx context.Context, at ...netip.Addr) []member.EtcdStatus
-	// Differs says why its data is certainly not that of the others; deep also compares hashes.
+	// Differs returns a reason if the local data has definitely diverged from that of the other members.
+	// If deep is set, it also compares hashes.
 	Differs(ctx context.Context, own netip.Addr, others []netip.Addr, deep bool) string
-	// Lost says that its data is gone. Hold keeps it from starting then, and Rejoin, called
-	// until it succeeds, makes it a new member.
+	// Lost reports whether the member's data is missing.
 	Lost() bool
+	// Hold prevents a member that has lost its data from starting.
 	Hold() error
+	// Rejoin adds this server as a new member. Call it until it succeeds.
 	Rejoin(ctx context.Context, n plan.Node, through netip.Addr) error
 }
 
-// Snapshots are those of etcd on this server.
+// Snapshots manages the etcd snapshots on this server.
 type Snapshots interface {
-	List() []member.Snapshot // the newest first
+	List() []member.Snapshot // newest first
 	Save(ctx context.Context, by string, restored time.Time) (member.Snapshot, error)
 	TestRestore(ctx context.Context, one member.Snapshot) error
 	Fetch(ctx context.Context, from agent.Peer, one member.Snapshot) error
-	// Upload sends to S3, if there is a bucket, what a server saved and has not sent yet.
+	// Upload sends the pending snapshots that the given server saved to S3, if a bucket is configured.
 	Upload(ctx context.Context, by string) error
 }
 
-// ClusterUpkeep is what upkeep needs of a control plane's API server.
+// ClusterUpkeep is the part of a control plane's Kubernetes API that upkeep uses.
 type ClusterUpkeep interface {
-	// CordonForUpkeep cordons a node, or takes that back; one that a person cordoned stays so.
+	// CordonForUpkeep cordons or uncordons a node. A node that an operator cordoned stays cordoned.
 	CordonForUpkeep(ctx context.Context, node string, cordon bool) error
 	Report(ctx context.Context, node string, task member.Task, text string, failed bool) error
-	// ReportProblem annotates a node and writes an event; without a text the problem is over.
+	// ReportProblem annotates a node and records an event. An empty text clears the problem.
 	ReportProblem(ctx context.Context, node, text string) error
-	// DeprecatedAPIs asks the API server of a control plane, since each counts its own
-	// requests, from its start on.
+	// DeprecatedAPIs queries one specific API server, because each counts only the requests that it has
+	// served since it started.
 	DeprecatedAPIs(ctx context.Context, server netip.Addr) ([]plan.DeprecatedAPI, error)
 }
 
-// Defragmenter returns the free space in the database of this server's etcd to the file system.
+// Defragmenter releases the free space in the local etcd database to the file system.
 type Defragmenter interface {
-	// Defragment returns when that is done. If it takes long, it restarts the local API server.
+	// Defragment blocks until defragmentation has finished. If it is slow, it restarts the local API
+	// server.
 	Defragment(ctx context.Context) error
 }
 
-// Program is the agent's own program, and the way to another one.
+// Program manages the agent's own binary and its upgrades.
 type Program interface {
-	// Running is the sha256 of the program that runs.
+	// Running returns the sha256 of the running binary.
 	Running() (string, error)
-	// Pinned is that of the program that is to run on this server, "" when any may.
+	// Pinned returns the sha256 of the binary that this server should run, or "" if none is pinned.
 	Pinned() string
-	// Last is the last exchange on this server; empty when there was none.
+	// Last returns the latest agent upgrade on this server, or the zero value if there was none.
 	Last() (Exchange, error)
-	// Fetch returns when the pinned program lies on this server, verified.
+	// Fetch downloads and verifies the pinned binary.
 	Fetch(ctx context.Context, sha256 string) error
-	// Exchange begins an exchange for it; the agent is started anew by it.
+	// Exchange starts an upgrade to that binary, which restarts the agent.
 	Exchange(ctx context.Context, sha256 string) error
-	// Keep removes the fetched programs that are none of these.
+	// Keep deletes all fetched binaries except the given ones.
 	Keep(sha256 ...string) error
-	// GoOn starts what carries an exchange out, where that does not run, and returns when
-	// the exchange is over or cannot go on.
+	// GoOn starts the process that performs the upgrade if it is not running, and blocks until the upgrade
+	// has finished or cannot continue.
 	GoOn(ctx context.Context) error
 }
 
-// Exchange is one of agents.
+// Exchange is the state of an agent upgrade.
 type Exchange struct {
 	To       string // sha256
 	UnderWay bool
-	Returned string // why the former program is back
+	Returned string // why the upgrade was rolled back
 }

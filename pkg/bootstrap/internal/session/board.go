@@ -12,26 +12,26 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Board is where the flow writes how far it is and what it waits for, and where
-// status reads it. The journal gets a line at each change, systemd its STATUS=.
+// Board holds the agent's progress and current wait reason, which status reads. Changes are also logged
+// and sent to systemd as STATUS=.
 type Board struct {
 	log    *slog.Logger
-	notify func(status string) // systemd's STATUS=
+	notify func(status string) // sets systemd's STATUS=
 	now    func() time.Time
-	// entered hears that a phase began. It must not wait.
-	entered func()
+	// onEnter is called when a phase starts. It must not block.
+	onEnter func()
 
 	mu      sync.Mutex
 	status  member.Status
-	logged  map[string]time.Time // problems in this phase, as steady has them
-	changed chan struct{}        // closed and replaced at each change
-	marks   []member.Mark        // since the agent started
-	marked  chan struct{}        // there is a new one
-	alarm   string               // what is wrong with the cluster; systemd shows it in place of the rest
+	logged  map[string]time.Time // when each problem of this phase was last logged, by normalised text
+	changed chan struct{}        // closed and replaced on each change
+	marks   []member.Mark        // the timeline since the agent started
+	marked  chan struct{}        // signals a new timeline entry
+	alarm   string               // a cluster-wide problem, which overrides the status line in systemd
 }
 
 func newBoard(log *slog.Logger, notify func(string), now func() time.Time) *Board {
-	b := &Board{log: log, notify: notify, now: now, entered: func() {}, changed: make(chan struct{}), logged: map[string]time.Time{}}
+	b := &Board{log: log, notify: notify, now: now, onEnter: func() {}, changed: make(chan struct{}), logged: map[string]time.Time{}}
 	b.status.Phase, b.status.Since = member.Identity, now()
 	b.marks, b.marked = []member.Mark{{At: now(), Doing: b.status.Doing()}}, make(chan struct{}, 1)
 	return b
@@ -40,7 +40,7 @@ func newBoard(log *slog.Logger, notify func(string), now func() time.Time) *Boar
 // NewMarks signals that the timeline has grown.
 func (b *Board) NewMarks() <-chan struct{} { return b.marked }
 
-// Read returns a copy.
+// Read returns a copy of the status.
 func (b *Board) Read() member.Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -50,15 +50,14 @@ func (b *Board) Read() member.Status {
 	return s
 }
 
-// look returns the phase, what the server waits for, and a channel that closes at the next
-// change.
-func (b *Board) look() (phase member.Phase, waiting string, changed <-chan struct{}) {
+// observe returns the phase, the wait reason, and a channel that is closed on the next change.
+func (b *Board) observe() (phase member.Phase, waiting string, changed <-chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.status.Phase, b.status.Waiting, b.changed
 }
 
-// Update applies f and tells whoever waits.
+// Update applies f to the status and wakes all observers.
 func (b *Board) Update(f func(*member.Status)) {
 	b.mu.Lock()
 	f(&b.status)
@@ -71,38 +70,38 @@ func (b *Board) Update(f func(*member.Status)) {
 	b.mu.Unlock()
 }
 
-// tell gives systemd a line, unless the cluster has a problem.
-func (b *Board) tell(line string) {
+// notifySystemd sets the status line in systemd. An alarm takes precedence over line.
+func (b *Board) notifySystemd(line string) {
 	b.mu.Lock()
 	line = cmp.Or(b.alarm, line)
 	b.mu.Unlock()
 	b.notify(line)
 }
 
-// SetAlarm says what is wrong with the cluster; "" is nothing.
+// SetAlarm reports a cluster-wide problem. An empty string clears it.
 func (b *Board) SetAlarm(alarm string) {
 	b.mu.Lock()
 	b.alarm = alarm
 	line := cmp.Or(b.status.Waiting, string(b.status.Phase))
 	b.mu.Unlock()
-	b.tell(line)
+	b.notifySystemd(line)
 }
 
-// Enter begins a phase; what it waited for in the last one is over.
+// Enter starts a phase, and clears the wait reason and the problem.
 func (b *Board) Enter(p member.Phase) {
 	if b.begin(p) {
-		b.entered()
+		b.onEnter()
 	}
 }
 
-// Stop begins the last phase, and tells of it when the reason is there.
+// Stop enters the final phase. It records the reason before it notifies listeners.
 func (b *Board) Stop(reason error) {
 	b.begin(member.Stopped)
 	b.SetProblem(reason)
-	b.entered()
+	b.onEnter()
 }
 
-// begin says whether the phase is another one than before.
+// begin sets the phase and reports whether it changed.
 func (b *Board) begin(p member.Phase) bool {
 	var was member.Phase
 	var took time.Duration
@@ -118,94 +117,91 @@ func (b *Board) begin(p member.Phase) bool {
 	if was != p {
 		// test/bench reads this line.
 		b.log.Info("phase", "phase", p, "before", was, "took", took.Round(time.Millisecond))
-		b.tell(string(p))
+		b.notifySystemd(string(p))
 	}
 	return was != p
 }
 
-// SetWaiting says what the server waits for, and why, and what the operator may do;
-// "" is nothing.
-func (b *Board) SetWaiting(sentence string) {
+// SetWaiting sets the wait reason, a noun phrase that follows "waiting for" and may include a remedy. An
+// empty string clears it.
+func (b *Board) SetWaiting(reason string) {
 	was := b.Read()
-	if was.Waiting == sentence {
+	if was.Waiting == reason {
 		return
 	}
-	b.Update(func(s *member.Status) { s.Waiting = sentence })
-	if sentence == "" {
-		b.tell(string(was.Phase))
+	b.Update(func(s *member.Status) { s.Waiting = reason })
+	if reason == "" {
+		b.notifySystemd(string(was.Phase))
 		return
 	}
-	if !EqualIgnoringTimes(was.Waiting, sentence) {
-		b.log.Info("waiting", "for", sentence)
+	if !EqualIgnoringTimes(was.Waiting, reason) {
+		b.log.Info("waiting", "for", reason)
 	}
-	b.tell(sentence)
+	b.notifySystemd(reason)
 }
 
-// EndWait ends a wait, unless the server waits for something else by now.
-func (b *Board) EndWait(sentence string) {
-	if b.Read().Waiting == sentence {
+// EndWait clears the wait reason, unless another one has replaced it.
+func (b *Board) EndWait(reason string) {
+	if b.Read().Waiting == reason {
 		b.SetWaiting("")
 	}
 }
 
-// SetProblem keeps the last error in view until the phase ends or it is solved.
+// SetProblem shows err in status until the phase ends or the problem is cleared.
 func (b *Board) SetProblem(err error) {
 	if b.Read().Problem == err.Error() {
 		return
 	}
-	news := false
+	shouldLog := false
 	b.Update(func(s *member.Status) {
 		s.Problem = err.Error()
-		text, now := steady(err.Error()), b.now()
-		if at, before := b.logged[text]; !before || now.Sub(at).Abs() >= logAgain {
-			news, b.logged[text] = true, now
+		text, now := normalise(err.Error()), b.now()
+		if at, before := b.logged[text]; !before || now.Sub(at).Abs() >= problemLogInterval {
+			shouldLog, b.logged[text] = true, now
 		}
 	})
-	if news {
+	if shouldLog {
 		b.log.Warn("problem", "error", err)
 	}
 }
 
-// logAgain is when a problem that comes and goes, often in turns with another, gets its
-// next line in the journal.
-const logAgain = 10 * time.Minute
+// problemLogInterval limits how often a recurring problem is logged. Two problems often alternate.
+const problemLogInterval = 10 * time.Minute
 
-// ClearProblem takes a problem away, unless another one is in view by now.
+// ClearProblem clears a problem, unless another one has replaced it.
 func (b *Board) ClearProblem(err error) {
 	if b.Read().Problem == err.Error() {
 		b.Update(func(s *member.Status) {
 			s.Problem = ""
-			delete(b.logged, steady(err.Error()))
+			delete(b.logged, normalise(err.Error()))
 		})
 	}
 }
 
-// WaitFor tries until it succeeds, the error is permanent, or ctx ends. Each
-// failure is kept on the board with what the attempt was for, so that status
-// always explains the wait; success takes both away. It is for what the whole
-// server waits for: a loop beside the flow uses insist.
+// WaitFor retries until try succeeds, the error is permanent, or ctx is done. After each failure it shows
+// the wait reason and the error in status; success clears both. Use it for steps that block the whole
+// server, and Retry for background tasks.
 func (b *Board) WaitFor(ctx context.Context, what string, try func(context.Context) error) error {
 	return b.waitForFunc(ctx, func() string { return what }, try)
 }
 
-// waitForFunc is until with a sentence that may change from one attempt to the next.
+// waitForFunc is like WaitFor, but the wait reason may change between attempts.
 func (b *Board) waitForFunc(ctx context.Context, what func() string, try func(context.Context) error) error {
 	var last error
-	said := ""
+	reason := ""
 	err := Retry(ctx, try, func(err error) {
-		last, said = err, what()
-		b.SetWaiting(said)
+		last, reason = err, what()
+		b.SetWaiting(reason)
 		b.SetProblem(err)
 	})
 	if err == nil && last != nil {
-		b.EndWait(said)
+		b.EndWait(reason)
 		b.ClearProblem(last)
 	}
 	return err
 }
 
-// Retry is until for what goes on beside the flow: it changes nothing of what the server
-// waits for.
+// Retry is like WaitFor, but for background tasks: it leaves the wait reason unchanged.
 func (b *Board) Retry(ctx context.Context, try func(context.Context) error) error {
 	var last error
 	err := Retry(ctx, try, func(err error) {
@@ -218,17 +214,17 @@ func (b *Board) Retry(ctx context.Context, try func(context.Context) error) erro
 	return err
 }
 
-// TrimHistory keeps the first marks, which tell of the formation, and the latest.
+// TrimHistory keeps the earliest entries, which cover cluster formation, and the latest ones.
 func TrimHistory(marks []member.Mark) []member.Mark {
 	const first, most = 30, 300
 	if len(marks) <= most {
 		return marks
 	}
-	marks[first-1].Doing = string(member.Ready) // nothing is known of the time after it
+	marks[first-1].Doing = string(member.Ready) // covers the gap, about which nothing is known
 	return slices.Delete(marks, first, first+len(marks)-most)
 }
 
-// History appends this run's marks to those of earlier runs.
+// History appends this run's timeline to that of earlier runs.
 func (b *Board) History(earlier []member.Mark) []member.Mark {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Two problems that take turns each second get a line each, and status the newest.
+// Two problems that alternate every second are each logged once, and status shows the latest.
 func TestJournalIsNotFlooded(t *testing.T) {
 	var journal bytes.Buffer
 	now := time.Date(2027, 12, 18, 4, 0, 0, 0, time.UTC)
@@ -24,12 +24,12 @@ func TestJournalIsNotFlooded(t *testing.T) {
 		now = now.Add(time.Second)
 	}
 	if got := b.Read().Problem; lines() != 2 || !strings.Contains(got, "04:04:59") {
-		t.Errorf("%d lines, expected 2; status says %q", lines(), got)
+		t.Errorf("%d lines, expected 2; status shows %q", lines(), got)
 	}
-	now = now.Add(logAgain)
+	now = now.Add(problemLogInterval)
 	b.SetProblem(expired())
 	if lines() != 3 {
-		t.Errorf("%d lines after %s more, expected another one", lines(), logAgain)
+		t.Errorf("%d lines after %s more, expected another one", lines(), problemLogInterval)
 	}
 	b.ClearProblem(expired())
 	b.SetProblem(expired())
@@ -43,7 +43,7 @@ func TestJournalIsNotFlooded(t *testing.T) {
 	}
 }
 
-func TestSameButTimes(t *testing.T) {
+func TestEqualIgnoringTimes(t *testing.T) {
 	for _, c := range []struct {
 		a, b string
 		same bool
@@ -55,7 +55,7 @@ func TestSameButTimes(t *testing.T) {
 		{"write /etc/.muster-a.yaml-18315: no space left", "write /etc/.muster-a.yaml-326: no space left", true},
 		{"3 of 5 servers", "4 of 5 servers", false},
 		{"connecting to 10.0.0.1:6443", "connecting to 10.0.0.3:6443", false},
-		{"the certificate ended on 2027-12-18", "the certificate ended on 2027-12-19", false},
+		{"the certificate expired on 2027-12-18", "the certificate expired on 2027-12-19", false},
 	} {
 		if got := EqualIgnoringTimes(c.a, c.b); got != c.same {
 			t.Errorf("the same: %t, expected %t:\n%s\n%s", got, c.same, c.a, c.b)

@@ -13,31 +13,31 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-// clocks compares this server's clock with those of others.
-type clocks struct {
+// Clocks compares this server's clock with those of its peers.
+type Clocks struct {
 	*Session
-	own seam.Clock
+	local seam.Clock
 }
 
-// Synchronised says whether something keeps this server's clock.
-func (c *clocks) Synchronised() bool {
-	synced, err := c.own.Synchronised()
+// Synchronised reports whether this server's clock is synchronised.
+func (c *Clocks) Synchronised() bool {
+	synced, err := c.local.Synchronised()
 	if err != nil {
-		c.Log.Debug("reading the clock's state", "error", err)
+		c.Log.Debug("cannot read the clock synchronisation state", "error", err)
 	}
 	return synced
 }
 
-// Offsets asks the servers in sight for their time and returns how far
-// each is ahead of this one; this server's own zero is among them.
-func (c *clocks) Offsets(ctx context.Context) []time.Duration {
+// Offsets returns how far each reachable server's clock is ahead of the local one. The first element is
+// this server's own offset, zero.
+func (c *Clocks) Offsets(ctx context.Context) []time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	return append([]time.Duration{0}, c.offsetsOf(c.QueryAll(ctx))...)
 }
 
-// offsetsOf is how far the others that answered are ahead of this server.
-func (c *clocks) offsetsOf(answers []Reply) []time.Duration {
+// offsetsOf returns the clock offsets of the other servers that responded.
+func (c *Clocks) offsetsOf(answers []Reply) []time.Duration {
 	var offsets []time.Duration
 	for _, s := range answers {
 		if s.Err == nil && s.Peer.Inst != c.Self.Inst {
@@ -47,9 +47,9 @@ func (c *clocks) offsetsOf(answers []Reply) []time.Duration {
 	return offsets
 }
 
-// ControlPlaneOffsets are the clocks of the control planes. They suffice where a fleet asks at
-// once.
-func (c *clocks) ControlPlaneOffsets(ctx context.Context, d election.Decree) []time.Duration {
+// ControlPlaneOffsets returns the clock offsets of the control planes only, which limits the load when
+// many servers check at the same time.
+func (c *Clocks) ControlPlaneOffsets(ctx context.Context, d election.Decree) []time.Duration {
 	var peers []seam.Peer
 	for _, p := range c.ControlPlanes(d) {
 		peers = append(peers, seam.Peer{Inst: p.Inst, Address: p.Address})
@@ -57,9 +57,9 @@ func (c *clocks) ControlPlaneOffsets(ctx context.Context, d election.Decree) []t
 	return c.offsetsOf(c.Query(ctx, peers))
 }
 
-// CheckBeforeJoin is an error while the clock of a joining server is not fit to make and
-// to check certificates.
-func (c *clocks) CheckBeforeJoin(ctx context.Context, d election.Decree) error {
+// CheckBeforeJoin returns an error if a joining server's clock is not accurate enough to issue and verify
+// certificates.
+func (c *Clocks) CheckBeforeJoin(ctx context.Context, d election.Decree) error {
 	clock, policy := joiningClock(c.Synchronised()), c.Cluster.Spec.Time.Require
 	if clock.NeedsPeers(policy) {
 		clock.Offsets = c.ControlPlaneOffsets(ctx, d)
@@ -70,22 +70,22 @@ func (c *clocks) CheckBeforeJoin(ctx context.Context, d election.Decree) error {
 	return nil
 }
 
-// Limits of the clock rule (docs/fence.md): kubeadm backdates its certificates
-// by five minutes, so five seconds between peers are far inside; a minute gives
-// NTP the time it usually needs before peers alone are believed.
+// Limits for the clock check (docs/fence.md). kubeadm backdates certificates by five minutes, so an offset
+// of five seconds is safe. NTP usually synchronises within a minute; after that, the peers' clocks are
+// trusted instead.
 const (
 	maxClockOffset = 5 * time.Second
-	ntpPatience    = time.Minute
+	ntpTimeout     = time.Minute
 )
 
-// ClockReading is what a server knows of its own clock.
+// ClockReading is what a server knows about its own clock.
 type ClockReading struct {
-	Synced  bool            // NTP keeps it
-	Waited  time.Duration   // how long only the clock has been in the way
-	Offsets []time.Duration // how far the clocks of the servers in sight are ahead of this one, itself included
+	Synced  bool            // synchronised by NTP
+	Waited  time.Duration   // how long the clock has been the only blocker
+	Offsets []time.Duration // how far each reachable server's clock is ahead, including this server's
 }
 
-// NeedsPeers says whether problem needs Offsets.
+// NeedsPeers reports whether Problem needs Offsets.
 func (c ClockReading) NeedsPeers(policy string) bool {
 	switch policy {
 	case cluster.TimeSync:
@@ -93,24 +93,24 @@ func (c ClockReading) NeedsPeers(policy string) bool {
 	case cluster.TimePeers:
 		return true
 	default:
-		return !c.Synced && c.Waited >= ntpPatience
+		return !c.Synced && c.Waited >= ntpTimeout
 	}
 }
 
-// Problem says why certificates must not be made by this clock yet; "" when they may.
+// Problem returns the reason why this clock must not be used to issue certificates yet, or "" if it may.
 func (c ClockReading) Problem(policy string, quorum int) string {
 	if c.Synced && policy != cluster.TimePeers {
 		return ""
 	}
 	if policy == cluster.TimeSync {
-		return "the clock is not synchronised by NTP (spec.time.require: sync); timedatectl shows why; fix NTP, or write spec.time.require: auto"
+		return "the clock is not synchronised by NTP (spec.time.require: sync); fix NTP (see timedatectl), or set spec.time.require: auto"
 	}
-	if policy == cluster.TimeAuto && c.Waited < ntpPatience {
-		// Without how long that is still: each change of a sentence is a line in the journal.
-		return fmt.Sprintf("the clock is not synchronised by NTP yet; after %s it is compared with the peers' clocks instead (spec.time.require: auto)", ntpPatience)
+	if policy == cluster.TimeAuto && c.Waited < ntpTimeout {
+		// Omit the remaining time, because every change to the message is logged.
+		return fmt.Sprintf("the clock is not synchronised by NTP yet; after %s it will be compared with the peers' clocks instead (spec.time.require: auto)", ntpTimeout)
 	}
 	if len(c.Offsets) < quorum {
-		return fmt.Sprintf("only %d servers reported their clocks, %d are needed to compare with", len(c.Offsets), quorum)
+		return fmt.Sprintf("not enough servers reported their time to verify the clock: got %d, need %d", len(c.Offsets), quorum)
 	}
 	sorted := slices.Clone(c.Offsets)
 	slices.Sort(sorted)
@@ -121,16 +121,16 @@ func clockDiffers(median time.Duration, servers int) string {
 	if median.Abs() <= maxClockOffset {
 		return ""
 	}
-	return fmt.Sprintf("this clock differs by %s from the median of %d servers, at most %s is allowed; set it with timedatectl set-time, or fix NTP",
+	return fmt.Sprintf("the clock differs by %s from the median of %d servers (maximum: %s); set it with timedatectl set-time, or fix NTP",
 		median.Abs().Round(time.Second), servers, maxClockOffset)
 }
 
-// joiningClock is for a server that joins a formed cluster. It compares its clock with
-// the cluster's at once and does not wait for NTP.
-func joiningClock(synced bool) ClockReading { return ClockReading{Synced: synced, Waited: ntpPatience} }
+// joiningClock returns the reading for a server that joins a formed cluster. Such a server compares its
+// clock with the cluster's immediately, without waiting for NTP.
+func joiningClock(synced bool) ClockReading { return ClockReading{Synced: synced, Waited: ntpTimeout} }
 
-// joinProblem is problem for a joining server. Offsets are those of the control planes
-// alone; when there are two, a wrong clock on one of them keeps nobody out.
+// joinProblem is like Problem, but for a joining server. Offsets covers only the control planes. If there
+// are two, a wrong clock on one of them does not block joins.
 func (c ClockReading) joinProblem(policy string) string {
 	if !c.NeedsPeers(policy) || len(c.Offsets) == 0 {
 		return c.Problem(policy, 1)
@@ -140,25 +140,23 @@ func (c ClockReading) joinProblem(policy string) string {
 }
 
 const (
-	// certificateClock is how far a clock may be off when it renews certificates: kubeadm
-	// backdates them by five minutes.
-	certificateClock = time.Minute
-	// clockPatience is how long NTP has after a start to set a clock that cannot be
-	// compared with others.
-	clockPatience = 5 * time.Minute
+	// maxRenewalOffset is the largest clock offset at which certificates are renewed. kubeadm backdates
+	// them by five minutes.
+	maxRenewalOffset = time.Minute
+	// clockSyncTimeout is how long to wait for NTP after startup if there are no peers to compare with.
+	clockSyncTimeout = 5 * time.Minute
 )
 
-// RenewalProblem says why this clock must not renew certificates now; "" when it may.
-// Offsets are those of the other servers. When none answers there is nothing to compare
-// with, and a server with an empty battery boots in another year, in which every
-// certificate has expired or is not valid yet.
+// RenewalProblem returns the reason why this clock must not be used to renew certificates, or "" if it
+// may. Offsets covers only the other servers. If none responds, it waits for NTP: a server with a dead RTC
+// battery boots in the wrong year, in which every certificate is expired or not yet valid.
 func (c ClockReading) RenewalProblem() string {
-	if len(c.Offsets) == 0 && !c.Synced && c.Waited < clockPatience {
-		return fmt.Sprintf("the clock is not synchronised by NTP yet, and no other server answers to compare it with; if that does not change within %s, the clock is trusted", clockPatience)
+	if len(c.Offsets) == 0 && !c.Synced && c.Waited < clockSyncTimeout {
+		return fmt.Sprintf("the clock is not synchronised by NTP yet, and no other server is reachable for comparison; the clock will be trusted after %s", clockSyncTimeout)
 	}
 	apart, others := 0, c.Offsets
 	for _, o := range others {
-		if o.Abs() > certificateClock {
+		if o.Abs() > maxRenewalOffset {
 			apart++
 		}
 	}
@@ -167,6 +165,6 @@ func (c ClockReading) RenewalProblem() string {
 	}
 	sorted := slices.Sorted(slices.Values(others))
 	median := sorted[len(sorted)/2]
-	return fmt.Sprintf("this server's clock is off by %s from most others, and certificates are renewed only if it is within %s; set it with timedatectl set-time, or fix NTP",
-		median.Abs().Round(time.Second), certificateClock)
+	return fmt.Sprintf("this server's clock is off by %s from most other servers, but must be within %s to renew certificates; set it with timedatectl set-time, or fix NTP",
+		median.Abs().Round(time.Second), maxRenewalOffset)
 }

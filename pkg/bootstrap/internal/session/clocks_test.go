@@ -19,11 +19,11 @@ func seconds(values ...int) []time.Duration {
 	return out
 }
 
-// TestClockProblem: each policy, synchronised or not.
+// Covers each policy, with and without NTP.
 func TestClockProblem(t *testing.T) {
 	const (
-		long   = ntpPatience
-		differ = "this clock differs by 1h0m0s from the median of 4 servers, at most 5s is allowed; set it with timedatectl set-time, or fix NTP"
+		long   = ntpTimeout
+		differ = "the clock differs by 1h0m0s from the median of 4 servers (maximum: 5s); set it with timedatectl set-time, or fix NTP"
 	)
 	hour := seconds(0, 3600, 3601, 3599)
 	tests := []struct {
@@ -36,22 +36,22 @@ func TestClockProblem(t *testing.T) {
 		want    string
 	}{
 		{"sync, synchronised", cluster.TimeSync, true, 0, nil, 3, ""},
-		{"sync, not, for ever", cluster.TimeSync, false, 100 * long, seconds(0, 0, 0), 3,
-			"the clock is not synchronised by NTP (spec.time.require: sync); timedatectl shows why; fix NTP, or write spec.time.require: auto"},
+		{"sync, not, forever", cluster.TimeSync, false, 100 * long, seconds(0, 0, 0), 3,
+			"the clock is not synchronised by NTP (spec.time.require: sync); fix NTP (see timedatectl), or set spec.time.require: auto"},
 		{"auto, synchronised: peers are not asked", cluster.TimeAuto, true, 0, hour, 3, ""},
 		{"auto, not, at once", cluster.TimeAuto, false, 0, seconds(0, 0, 0), 3,
-			"the clock is not synchronised by NTP yet; after 1m0s it is compared with the peers' clocks instead (spec.time.require: auto)"},
+			"the clock is not synchronised by NTP yet; after 1m0s it will be compared with the peers' clocks instead (spec.time.require: auto)"},
 		{"auto, not, a moment before", cluster.TimeAuto, false, long - 1500*time.Millisecond, seconds(0, 0, 0), 3,
-			"the clock is not synchronised by NTP yet; after 1m0s it is compared with the peers' clocks instead (spec.time.require: auto)"},
-		{"auto, not, patience over, peers agree", cluster.TimeAuto, false, long, seconds(0, 3, -2), 3, ""},
-		{"auto, not, patience over, peers differ", cluster.TimeAuto, false, long, hour, 3, differ},
-		{"auto, not, patience over, too few", cluster.TimeAuto, false, long, seconds(0, 0), 3,
-			"only 2 servers reported their clocks, 3 are needed to compare with"},
+			"the clock is not synchronised by NTP yet; after 1m0s it will be compared with the peers' clocks instead (spec.time.require: auto)"},
+		{"auto, not, timed out, peers agree", cluster.TimeAuto, false, long, seconds(0, 3, -2), 3, ""},
+		{"auto, not, timed out, peers differ", cluster.TimeAuto, false, long, hour, 3, differ},
+		{"auto, not, timed out, too few", cluster.TimeAuto, false, long, seconds(0, 0), 3,
+			"not enough servers reported their time to verify the clock: got 2, need 3"},
 		{"peers, agree", cluster.TimePeers, false, 0, seconds(0, 5, 5), 3, ""},
 		{"peers, just too far", cluster.TimePeers, false, 0, seconds(0, 6, 6), 3,
-			"this clock differs by 6s from the median of 3 servers, at most 5s is allowed; set it with timedatectl set-time, or fix NTP"},
+			"the clock differs by 6s from the median of 3 servers (maximum: 5s); set it with timedatectl set-time, or fix NTP"},
 		{"peers, behind", cluster.TimePeers, false, 0, seconds(0, -3600, -3600), 3,
-			"this clock differs by 1h0m0s from the median of 3 servers, at most 5s is allowed; set it with timedatectl set-time, or fix NTP"},
+			"the clock differs by 1h0m0s from the median of 3 servers (maximum: 5s); set it with timedatectl set-time, or fix NTP"},
 		{"peers, synchronised but alone with it", cluster.TimePeers, true, 0, hour, 3, differ},
 		{"peers, one liar is outvoted", cluster.TimePeers, false, 0, seconds(0, 1, 36000), 3, ""},
 		{"peers, a single server", cluster.TimePeers, false, 0, seconds(0), 1, ""},
@@ -65,16 +65,16 @@ func TestClockProblem(t *testing.T) {
 			if !clock.NeedsPeers(tt.policy) {
 				clock.Offsets = nil
 				if got := clock.Problem(tt.policy, tt.quorum); got != tt.want {
-					t.Errorf("it does not need the peers' clocks, but without them it says: %s", got)
+					t.Errorf("NeedsPeers is false, but without offsets the result is: %s", got)
 				}
 			}
 		})
 	}
 }
 
-// TestJoinProblem: the rule for a server that joins a cluster that has formed.
+// Covers the clock check for a server that joins a formed cluster.
 func TestJoinProblem(t *testing.T) {
-	const differ = "this clock differs by 1h0m0s from the median of "
+	const differ = "the clock differs by 1h0m0s from the median of "
 	for _, tt := range []struct {
 		name    string
 		policy  string
@@ -91,7 +91,7 @@ func TestJoinProblem(t *testing.T) {
 		{"auto, not, one of two is wrong", cluster.TimeAuto, false, seconds(3600, 0), ""},
 		{"auto, not, one of three agrees", cluster.TimeAuto, false, seconds(3600, 0, 3600), differ + "3 servers"},
 		{"peers, synchronised, and they differ", cluster.TimePeers, true, seconds(3600, 3600), differ + "2 servers"},
-		{"peers, no answer", cluster.TimePeers, false, nil, "only 0 servers reported their clocks, 1 are needed"},
+		{"peers, no answer", cluster.TimePeers, false, nil, "not enough servers reported their time to verify the clock: got 0, need 1"},
 	} {
 		clock := joiningClock(tt.synced)
 		clock.Offsets = tt.offsets
@@ -101,8 +101,8 @@ func TestJoinProblem(t *testing.T) {
 	}
 }
 
-// TestClockMajority: whatever a minority of the clocks says, in whatever order
-// they answered, a server that agrees with the others is right.
+// A server that agrees with the majority passes, whatever the other clocks report and in whatever order
+// they respond.
 func TestClockMajority(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.IntRange(1, 21).Draw(t, "n")
@@ -133,7 +133,7 @@ func TestRenewalClock(t *testing.T) {
 		others []time.Duration
 		want   string
 	}{
-		"nobody answers":           {nil, "no other server answers"},
+		"no server responds":       {nil, "no other server is reachable"},
 		"all agree":                {[]time.Duration{-time.Minute, 0, time.Minute}, ""},
 		"one of two is wrong":      {[]time.Duration{0, time.Hour}, ""},
 		"two of three are wrong":   {[]time.Duration{0, time.Hour, -time.Hour}, "this server's clock"},
@@ -147,7 +147,7 @@ func TestRenewalClock(t *testing.T) {
 			}
 		})
 	}
-	for _, alone := range []ClockReading{{Synced: true}, {Waited: clockPatience}} {
+	for _, alone := range []ClockReading{{Synced: true}, {Waited: clockSyncTimeout}} {
 		if got := alone.RenewalProblem(); got != "" {
 			t.Errorf("%+v: %s", alone, got)
 		}

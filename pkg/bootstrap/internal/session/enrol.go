@@ -12,62 +12,65 @@ import (
 	"github.com/mustermetal/muster/pkg/invitation"
 )
 
-// Enroller asks control planes for this server's certificate, with all that it can show.
+// Enroller requests this server's certificate from the control planes, presenting all available
+// credentials.
 type Enroller struct {
 	*Session
 	tpm seam.TPM
 
-	mu    sync.Mutex
-	asked bool // the TPM is, once a closed door has use for it
-	own   *agent.Endorsement
+	mu          sync.Mutex
+	queried     bool // the TPM is queried only once a closed join policy requires it
+	endorsement *agent.Endorsement
 }
 
-// Endorsement is nil without a TPM that works, and, unless ask is set, until it was asked.
-func (k *Enroller) Endorsement(ctx context.Context, ask bool) *agent.Endorsement {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if ask && !k.asked {
+// Endorsement returns the TPM's endorsement, or nil if there is no working TPM. The TPM is first queried
+// when ask is set; until then the result is nil.
+func (e *Enroller) Endorsement(ctx context.Context, ask bool) *agent.Endorsement {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if ask && !e.queried {
 		var err error
-		if k.own, err = k.tpm.Endorsement(ctx); err != nil {
-			k.Log.Warn("this server goes on without its TPM", "error", err)
+		if e.endorsement, err = e.tpm.Endorsement(ctx); err != nil {
+			e.Log.Warn("cannot use the TPM, continuing without it", "error", err)
 		}
-		k.asked = true
+		e.queried = true
 	}
-	return k.own
+	return e.endorsement
 }
 
-// enrol asks until one signs.
-func (k *Enroller) enrol(ctx context.Context, planes []agent.Peer, csr []byte) (e agent.Enrolment, err error) {
-	key, err := k.Fabric.Trust.KeyOf(csr)
+// enrol tries each control plane until one signs the request.
+func (e *Enroller) enrol(ctx context.Context, planes []agent.Peer, csr []byte) (reply agent.Enrolment, err error) {
+	key, err := e.Fabric.Trust.KeyOf(csr)
 	if err != nil {
-		return e, err
+		return reply, err
 	}
 	request := agent.EnrolRequest{CSR: csr, Knock: agent.Knock{
-		Name: k.Self.Node.Name, Joining: k.Joining(), Invitation: invitation.Show(k.Cluster.Spec.Join.Invitation.Reveal(), key), TPM: k.Endorsement(ctx, false),
+		Name: e.Self.Node.Name, Joining: e.Joining(), Invitation: invitation.Show(e.Cluster.Spec.Join.Invitation.Reveal(), key), TPM: e.Endorsement(ctx, false),
 	}}
 	var signer agent.Peer
-	ask := func(ctx context.Context, p agent.Peer) (err error) {
+	call := func(ctx context.Context, p agent.Peer) (err error) {
 		signer = p
-		e, err = k.Fabric.Calls.Enrol(ctx, p, request)
+		reply, err = e.Fabric.Calls.Enrol(ctx, p, request)
 		return err
 	}
-	err = CallFirst(ctx, planes, ask)
-	if errors.Is(err, agent.ErrUnapproved) && request.Knock.TPM == nil && k.Endorsement(ctx, true) != nil {
-		return k.enrol(ctx, planes, csr)
+	err = CallFirst(ctx, planes, call)
+	if errors.Is(err, agent.ErrUnapproved) && request.Knock.TPM == nil && e.Endorsement(ctx, true) != nil {
+		return e.enrol(ctx, planes, csr)
 	}
-	if err != nil || e.Challenge == nil {
-		return e, err
+	if err != nil || reply.Challenge == nil {
+		return reply, err
 	}
-	if request.Knock.Answer, err = k.tpm.Answer(ctx, e.Challenge, key); err == nil {
-		err = CallFirst(ctx, []agent.Peer{signer}, ask)
+	if request.Knock.Answer, err = e.tpm.Answer(ctx, reply.Challenge, key); err == nil {
+		err = CallFirst(ctx, []agent.Peer{signer}, call)
 	}
-	if err == nil && e.Challenge != nil {
-		err = fmt.Errorf("%s did not accept the answer of this server's TPM; it is asked again", signer.Address)
+	if err == nil && reply.Challenge != nil {
+		err = fmt.Errorf("%s rejected this server's TPM challenge response; retrying", signer.Address)
 	}
-	return e, err
+	return reply, err
 }
 
-// JoinPolicyClosed says that this server has nothing more to learn from those who only have the secret.
+// JoinPolicyClosed reports whether the cluster is sealed and its join policy is closed. If so, this server
+// needs no information from peers that have only the cluster secret.
 func (s *Session) JoinPolicyClosed() bool {
 	return s.Fabric.Keys.State().Closed && s.Fence.Decree().Phase == election.PhaseSealed
 }

@@ -15,9 +15,8 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Fence drives the election's pure core: one goroutine hands it events in order
-// and carries out its effects in order. A vote is on disk before it is answered
-// because Persist comes before Send in the list and nothing is reordered.
+// Fence drives the election's pure core. A single goroutine feeds it events and executes its effects, both
+// in order. Persist precedes Send in the list of effects, so a vote is on disk before it is sent.
 type Fence struct {
 	log   *slog.Logger
 	board *Board
@@ -27,14 +26,14 @@ type Fence struct {
 	events chan fenceEvent
 	timers map[election.TimerKind]*time.Timer
 
-	mu      sync.Mutex
-	decree  election.Decree
-	explain string
-	wrong   []string      // what an operator must see: surplus servers, other configurations
-	waits   chan struct{} // closed and replaced when the decree changes
+	mu          sync.Mutex
+	decree      election.Decree
+	explanation string
+	problems    []string      // shown to the operator: surplus servers, configuration mismatches
+	updated     chan struct{} // closed and replaced when the decree changes
 }
 
-// FenceEffects carry out what the core decides.
+// FenceEffects executes the effects that the core returns.
 type FenceEffects struct {
 	Save    func(election.State) error
 	Send    func(ctx context.Context, to string, m election.Message) ([]election.Received, error)
@@ -42,36 +41,37 @@ type FenceEffects struct {
 	Changed func(d election.Decree)
 }
 
-// fenceEvent is an event and, for a message, where its answer goes.
+// fenceEvent is an event and, for a message, the channel for its replies.
 type fenceEvent struct {
 	event   election.Event
-	answers chan<- []election.Message
-	order   *order // an operator's act
+	replies chan<- []election.Message
+	command *command // set for an operator command
 }
 
-// order is an operator's act: it is weighed, and carried out only when yes is set
-// and nothing speaks against it.
-type order struct {
+// command is an operator command. It is always previewed, and is executed only if yes is set and the
+// preview succeeds.
+type command struct {
 	yes     bool
-	taken   atomic.Bool // by the fence, or back by who gave it and waits no longer
-	weighed election.Preview
+	taken   atomic.Bool // set by the fence when it starts, or by the caller when it gives up
+	preview election.Preview
 	err     error
 	done    chan struct{}
 }
 
-// sendTimeout bounds one delivery: a lost message is normal, the core asks again.
+// sendTimeout bounds one delivery. Lost messages are normal, and the core retries.
 const sendTimeout = 3 * time.Second
 
+// NewFence returns a fence that drives core once Run is called.
 func NewFence(board *Board, core election.Core, effects FenceEffects) *Fence {
 	return &Fence{
 		log: board.log, board: board, core: core, FenceEffects: effects,
-		events: make(chan fenceEvent, 64),
-		timers: map[election.TimerKind]*time.Timer{},
-		waits:  make(chan struct{}),
+		events:  make(chan fenceEvent, 64),
+		timers:  map[election.TimerKind]*time.Timer{},
+		updated: make(chan struct{}),
 	}
 }
 
-// Run owns the core until ctx ends.
+// Run processes events until ctx is done.
 func (f *Fence) Run(ctx context.Context) error {
 	defer func() {
 		for _, t := range f.timers {
@@ -84,19 +84,19 @@ func (f *Fence) Run(ctx context.Context) error {
 			return nil
 		case e := <-f.events:
 			if f.handle(ctx, e) != nil {
-				return nil // ctx ended before a state was on disk
+				return nil // ctx was done before the state was persisted
 			}
 		}
 	}
 }
 
 func (f *Fence) handle(ctx context.Context, e fenceEvent) error {
-	if o := e.order; o != nil {
-		if !o.taken.CompareAndSwap(false, true) {
+	if cmd := e.command; cmd != nil {
+		if !cmd.taken.CompareAndSwap(false, true) {
 			return nil
 		}
-		defer close(o.done)
-		if o.weighed, o.err = f.core.Preview(e.event); o.err != nil || !o.yes {
+		defer close(cmd.done)
+		if cmd.preview, cmd.err = f.core.Preview(e.event); cmd.err != nil || !cmd.yes {
 			return nil
 		}
 	}
@@ -106,7 +106,7 @@ func (f *Fence) handle(ctx context.Context, e fenceEvent) error {
 	if r, ok := e.event.(election.Received); ok {
 		from = r.From.Inst
 	}
-	var answers []election.Message
+	var replies []election.Message
 	for _, effect := range effects {
 		switch effect := effect.(type) {
 		case election.Persist:
@@ -114,8 +114,8 @@ func (f *Fence) handle(ctx context.Context, e fenceEvent) error {
 				return err
 			}
 		case election.Send:
-			if e.answers != nil && effect.To == from {
-				answers = append(answers, effect.Message)
+			if e.replies != nil && effect.To == from {
+				replies = append(replies, effect.Message)
 				continue
 			}
 			go f.deliver(ctx, effect)
@@ -126,40 +126,39 @@ func (f *Fence) handle(ctx context.Context, e fenceEvent) error {
 		}
 	}
 	f.publish(core.Decree(), core.Explain(), core.Problems())
-	if e.answers != nil {
-		e.answers <- answers
+	if e.replies != nil {
+		e.replies <- replies
 	}
 	return nil
 }
 
-// persist returns when a state is on disk. Until then this server says nothing
-// more in the fence, whose goroutine waits here; it goes on by itself when there
-// is room again, and its status tells meanwhile. A state is written whole each
-// time, so trying again is no weaker than the first try.
+// persist blocks until the state is on disk. This blocks the fence's goroutine, so the server sends no
+// further votes; status shows the error, and the fence resumes once the write succeeds. Each attempt
+// writes the complete state, so a retry is as safe as the first attempt.
 func (f *Fence) persist(ctx context.Context, s election.State) error {
 	return f.board.Retry(ctx, func(context.Context) error {
 		if err := f.Save(s); err != nil {
-			return fmt.Errorf("the fence cannot write its state, so it does not vote: %w", err)
+			return fmt.Errorf("cannot write the fence state, so this server is not voting: %w", err)
 		}
 		return nil
 	})
 }
 
-// deliver sends one message; its answers come back as events.
+// deliver sends one message and posts its replies as events.
 func (f *Fence) deliver(ctx context.Context, s election.Send) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	answers, err := f.Send(ctx, s.To, s.Message)
+	replies, err := f.Send(ctx, s.To, s.Message)
 	if err != nil {
 		f.log.Debug("fence message lost", "to", s.To, "kind", s.Message.Kind, "error", err)
 		return
 	}
-	for _, a := range answers {
+	for _, a := range replies {
 		f.Post(ctx, a)
 	}
 }
 
-// Post hands an event to the core.
+// Post queues an event for the core.
 func (f *Fence) Post(ctx context.Context, e election.Event) {
 	select {
 	case <-ctx.Done():
@@ -167,40 +166,39 @@ func (f *Fence) Post(ctx context.Context, e election.Event) {
 	}
 }
 
-// Receive hands a caller's message to the core and returns what the core answers.
+// Receive passes a peer's message to the core and returns the replies.
 func (f *Fence) Receive(ctx context.Context, from election.Sender, m election.Message) ([]election.Message, error) {
-	answers := make(chan []election.Message, 1)
+	replies := make(chan []election.Message, 1)
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case f.events <- fenceEvent{event: election.Received{From: from, Message: m}, answers: answers}:
+	case f.events <- fenceEvent{event: election.Received{From: from, Message: m}, replies: replies}:
 	}
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case a := <-answers:
+	case a := <-replies:
 		return a, nil
 	}
 }
 
-// Order hands an operator's act to the core, which weighs it first. Refused is what
-// speaks against it; err says that the fence did not get to it in time, or not to
-// its end.
-func (f *Fence) Order(ctx context.Context, e election.Event, yes bool) (weighed election.Preview, refused, err error) {
-	o := &order{yes: yes, done: make(chan struct{})}
+// Order passes an operator command to the core, which previews it first. refused is set if the core
+// rejects the command. err is set if the fence did not start or finish it in time.
+func (f *Fence) Order(ctx context.Context, e election.Event, yes bool) (preview election.Preview, refused, err error) {
+	cmd := &command{yes: yes, done: make(chan struct{})}
 	select {
 	case <-ctx.Done():
-	case f.events <- fenceEvent{event: e, order: o}:
+	case f.events <- fenceEvent{event: e, command: cmd}:
 		select {
 		case <-ctx.Done():
-		case <-o.done:
-			return o.weighed, o.err, nil
+		case <-cmd.done:
+			return cmd.preview, cmd.err, nil
 		}
 	}
-	if o.taken.CompareAndSwap(false, true) {
-		return weighed, nil, errors.New("this server's fence did not handle the order in time, and nothing was done; bootstrap status says why")
+	if cmd.taken.CompareAndSwap(false, true) {
+		return preview, nil, errors.New("timed out waiting for this server's fence to process the command; nothing was changed (see bootstrap status)")
 	}
-	return weighed, nil, errors.New("this server's fence accepted the order, but it is not on disk yet, and takes effect once it is; bootstrap status says what delays it")
+	return preview, nil, errors.New("this server's fence accepted the command, but it takes effect only once it is written to disk (see bootstrap status for the cause of the delay)")
 }
 
 func (f *Fence) setTimer(ctx context.Context, s election.SetTimer) {
@@ -214,18 +212,18 @@ func (f *Fence) setTimer(ctx context.Context, s election.SetTimer) {
 	f.timers[s.Kind] = time.AfterFunc(s.After, func() { f.Post(ctx, election.Timer{Kind: s.Kind}) })
 }
 
-// publish shows the decree when anything in it changed, the votes included. Before a
-// cluster has formed, whoever has the user-data can lead it under any name.
-func (f *Fence) publish(d election.Decree, explain string, wrong []string) {
+// publish updates the decree if any part of it has changed, including the votes. The leader's name is
+// sanitised, because before the cluster forms, anyone with the user-data can lead under any name.
+func (f *Fence) publish(d election.Decree, explanation string, problems []string) {
 	if d.Leader.Inst != "" {
 		d.Leader.Name = member.NameOf(d.Leader.Inst, d.Leader.Name)
 	}
 	f.mu.Lock()
-	same := explain == f.explain && slices.Equal(wrong, f.wrong) && reflect.DeepEqual(d, f.decree)
+	same := explanation == f.explanation && slices.Equal(problems, f.problems) && reflect.DeepEqual(d, f.decree)
 	if !same {
-		f.decree, f.explain, f.wrong = d, explain, wrong
-		close(f.waits)
-		f.waits = make(chan struct{})
+		f.decree, f.explanation, f.problems = d, explanation, problems
+		close(f.updated)
+		f.updated = make(chan struct{})
 	}
 	f.mu.Unlock()
 	if !same {
@@ -233,32 +231,30 @@ func (f *Fence) publish(d election.Decree, explain string, wrong []string) {
 	}
 }
 
-// Decree returns the decree.
+// Decree returns the current decree.
 func (f *Fence) Decree() election.Decree {
-	d, _, _ := f.look()
+	d, _, _ := f.observe()
 	return d
 }
 
-// Problems returns what an operator must see.
+// Problems returns the problems to show to the operator.
 func (f *Fence) Problems() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.wrong
+	return f.problems
 }
 
-// look returns the decree, what the fence waits for, and a channel that closes
-// when one of them changes.
-func (f *Fence) look() (d election.Decree, explanation string, changed <-chan struct{}) {
+// observe returns the decree, the fence's wait reason, and a channel that is closed when either changes.
+func (f *Fence) observe() (d election.Decree, explanation string, changed <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.decree, f.explain, f.waits
+	return f.decree, f.explanation, f.updated
 }
 
-// Await returns the first decree that is good enough. good hears also what the fence
-// waits for.
+// Await returns the first decree that good accepts. good also receives the fence's wait reason.
 func (f *Fence) Await(ctx context.Context, good func(d election.Decree, explanation string) bool) (election.Decree, error) {
 	for {
-		d, explanation, changed := f.look()
+		d, explanation, changed := f.observe()
 		if good(d, explanation) {
 			return d, nil
 		}

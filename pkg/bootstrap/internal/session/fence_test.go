@@ -15,9 +15,8 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-// TestOrderWhileTheDiskIsFull: an operator's order that the fence does not get to in
-// time is not carried out later, and one that is not on disk yet is not called
-// refused.
+// A command that the fence does not start in time is never executed later, and one that is not yet
+// persisted is not reported as refused.
 func TestOrderWhileTheDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -49,7 +48,7 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 		full.Store(true)
 		f.Post(ctx, election.Received{From: election.Sender{Inst: "other", HW: "hw2"}, Message: election.Message{
 			Version: election.MessageVersion, Kind: election.MsgPrepare, SpecID: "spec", Config: cfg.Hash(), Ballot: election.Ballot{Round: 1, Inst: "other"}}})
-		give("nothing was done")
+		give("nothing was changed")
 		full.Store(false)
 		time.Sleep(time.Minute) // virtual
 		synctest.Wait()
@@ -58,7 +57,7 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 			t.Error("the order was carried out after all")
 		}
 		full.Store(true)
-		give("takes effect once it is")
+		give("takes effect only once it is written to disk")
 		full.Store(false)
 		time.Sleep(time.Minute) // virtual
 		synctest.Wait()

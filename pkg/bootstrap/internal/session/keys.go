@@ -9,14 +9,15 @@ import (
 	"github.com/mustermetal/muster/pkg/encryption"
 )
 
+// OpenKeys decrypts and parses Secrets encryption keys that were sealed to this server.
 func OpenKeys(t seam.Trust, sealed []byte) (encryption.Keys, error) {
 	plain, err := t.Open(sealed)
 	if err != nil {
-		return encryption.Keys{}, fmt.Errorf("opening the keys of Secrets: %w", err)
+		return encryption.Keys{}, fmt.Errorf("decrypting the Secrets encryption keys: %w", err)
 	}
 	keys, err := encryption.Parse(plain)
 	if err != nil {
-		err = fmt.Errorf("reading the keys of Secrets that another control plane sent: %w", err)
+		err = fmt.Errorf("parsing the Secrets encryption keys from another control plane: %w", err)
 	}
 	return keys, err
 }
@@ -34,11 +35,12 @@ func (s *Session) FetchKeys(ctx context.Context, from agent.Peer) (encryption.Ke
 	return OpenKeys(s.Fabric.Trust, reply.Sealed)
 }
 
-// CABundle is what a control plane hands to the next one, sealed to its key.
+// CABundle holds the CAs that a control plane sends to a joining one, sealed to the recipient's key.
 type CABundle struct {
 	Version     int    `json:"version"`
 	Authorities []byte `json:"authorities"`
 	AgentCA     []byte `json:"agentCA"`
 }
 
+// CABundleVersion is the format version of CABundle.
 const CABundleVersion = 1

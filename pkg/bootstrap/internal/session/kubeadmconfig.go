@@ -14,20 +14,20 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// KubeadmConfigMap is the ConfigMap in kube-system by which kubeadm joins servers. It writes
-// the version there when it upgrades the cluster.
+// The ConfigMap in kube-system that kubeadm reads when a server joins, and its key. kubeadm updates the
+// version in it during an upgrade.
 const (
 	KubeadmConfigMap = "kubeadm-config"
 	KubeadmConfigKey = "ClusterConfiguration"
 )
 
-// Encrypts says whether API servers encrypt Secrets with the keys that muster gives them.
+// Encrypts reports whether the API servers encrypt Secrets with the keys that muster manages.
 func (c KubeadmConfig) Encrypts() bool {
 	return slices.Contains(c.APIServer.ExtraArgs, struct{ Name, Value string }{encryption.ConfigFlag, layout.Encryption})
 }
 
-// KubeadmConfig is the cluster's version of Kubernetes, and what its components are told
-// besides, by the ConfigMap from which kubeadm writes their manifests.
+// KubeadmConfig holds the cluster's Kubernetes version and the extra arguments of its components, from the
+// ConfigMap that kubeadm generates their manifests from.
 type KubeadmConfig struct {
 	Version string `yaml:"kubernetesVersion"`
 	Etcd    struct {
@@ -42,6 +42,7 @@ type componentArgs struct {
 	ExtraArgs []struct{ Name, Value string } `yaml:"extraArgs"`
 }
 
+// Arguments lists the extra arguments of all components, without their values.
 func (c KubeadmConfig) Arguments() (all []plan.Argument) {
 	for _, of := range []struct {
 		component string
@@ -54,14 +55,15 @@ func (c KubeadmConfig) Arguments() (all []plan.Argument) {
 	return all
 }
 
+// ReadKubeadmConfig reads the ClusterConfiguration from the kubeadm-config ConfigMap.
 func ReadKubeadmConfig(ctx context.Context, authority seam.Authority) (KubeadmConfig, error) {
 	var c KubeadmConfig
 	data, _, err := authority.ConfigMap(ctx, KubeadmConfigMap)
 	if err != nil {
-		return c, fmt.Errorf("which version of Kubernetes the cluster runs is not known here: %w: %w", err, agent.ErrNotReady)
+		return c, fmt.Errorf("cannot determine the cluster's Kubernetes version: %w: %w", err, agent.ErrNotReady)
 	}
 	if err := yaml.Unmarshal([]byte(data[KubeadmConfigKey]), &c); err != nil {
-		return c, fmt.Errorf("reading the ConfigMap kube-system/%s: %w", KubeadmConfigMap, err)
+		return c, fmt.Errorf("parsing ConfigMap kube-system/%s: %w", KubeadmConfigMap, err)
 	}
 	return c, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
+// MemberNames returns the sorted names of the members with the given role.
 func MemberNames(rows []member.Member, role member.Role) (names []string) {
 	for _, m := range rows {
 		if m.Role == role {
@@ -22,12 +23,13 @@ func MemberNames(rows []member.Member, role member.Role) (names []string) {
 	return names
 }
 
+// ControlPlanes returns the members that are control planes.
 func ControlPlanes(rows []member.Member) []member.Member {
 	return slices.DeleteFunc(slices.Clone(rows), func(r member.Member) bool { return r.Role != member.ControlPlane })
 }
 
-// ListMembers reads the directory, here or at a control plane; without one there
-// are no rows, and status shows those in sight.
+// ListMembers reads the directory, locally or from a control plane. If none is available it returns no
+// rows, and status falls back to the reachable servers.
 func (s *Session) ListMembers(ctx context.Context) []member.Member {
 	ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
 	defer cancel()
@@ -44,15 +46,16 @@ func (s *Session) ListMembers(ctx context.Context) []member.Member {
 		return err
 	})
 	if err != nil {
-		s.Log.Debug("reading the directory for status", "error", err)
+		s.Log.Debug("cannot read the directory for status", "error", err)
 	}
 	return rows
 }
 
-var ErrMembersUnknown = errors.New("the directory does not say who the members are; docs/runbook.md, \"The directory does not answer\"")
+// ErrMembersUnknown is returned when the member list cannot be read from the directory.
+var ErrMembersUnknown = errors.New("cannot read the member list from the directory; see docs/runbook.md, \"The directory does not answer\"")
 
-// MemberStatuses is the status of every member, to decide by: none is left out, and name and role
-// are the directory's. One that does not answer has no time.
+// MemberStatuses returns the status of every member, as a basis for decisions: no member is omitted, and
+// names and roles come from the directory. An unreachable member has a zero Time.
 func (s *Session) MemberStatuses(ctx context.Context) ([]member.Status, error) {
 	rows := slices.DeleteFunc(s.ListMembers(ctx), func(m member.Member) bool { return !m.HasAgent() })
 	if len(rows) == 0 {
@@ -72,45 +75,45 @@ func (s *Session) MemberStatuses(ctx context.Context) ([]member.Status, error) {
 	return all, nil
 }
 
-// absences says since when instances are out of sight, as seen from here. What was
-// before the agent started it does not know, so it counts from there.
-type absences struct {
-	mu      sync.Mutex
-	began   time.Time
-	inSight map[string]bool
-	gone    map[string]time.Time
+// Absences tracks how long instances have been unreachable from this server. Nothing is known about the
+// time before the agent started, so durations count from then at the earliest.
+type Absences struct {
+	mu               sync.Mutex
+	began            time.Time
+	reachable        map[string]bool
+	unreachableSince map[string]time.Time
 }
 
-// Observe takes who is in sight now.
-func (x *absences) Observe(peers []seam.Peer, now time.Time) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.began.IsZero() {
-		x.began, x.gone = now, map[string]time.Time{}
+// Observe records which peers are currently reachable.
+func (a *Absences) Observe(peers []seam.Peer, now time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.began.IsZero() {
+		a.began, a.unreachableSince = now, map[string]time.Time{}
 	}
 	seen := map[string]bool{}
 	for _, p := range peers {
 		seen[p.Inst] = true
-		delete(x.gone, p.Inst)
+		delete(a.unreachableSince, p.Inst)
 	}
-	for inst := range x.inSight {
+	for inst := range a.reachable {
 		if !seen[inst] {
-			x.gone[inst] = now
+			a.unreachableSince[inst] = now
 		}
 	}
-	x.inSight = seen
+	a.reachable = seen
 }
 
-// Silence is how long an instance is out of sight, and whether it is in sight.
-func (x *absences) Silence(inst string, now time.Time) (silent time.Duration, inSight bool) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	since, known := x.gone[inst]
+// Silence returns how long an instance has been unreachable, and whether it is reachable now.
+func (a *Absences) Silence(inst string, now time.Time) (silent time.Duration, reachable bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	since, known := a.unreachableSince[inst]
 	if !known {
-		since = x.began
+		since = a.began
 	}
-	if x.inSight[inst] || since.IsZero() {
-		return 0, x.inSight[inst]
+	if a.reachable[inst] || since.IsZero() {
+		return 0, a.reachable[inst]
 	}
 	return now.Sub(since), false
 }

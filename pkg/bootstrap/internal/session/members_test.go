@@ -7,9 +7,9 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 )
 
-// Two machines with one hardware id: the one that lives keeps its place.
-func TestReplacesNobodyInSight(t *testing.T) {
-	var x absences
+// If two machines share a hardware ID, the one that is still reachable must not be replaced.
+func TestAbsences(t *testing.T) {
+	var x Absences
 	began := time.Now()
 	at := func(minutes int, insts ...string) {
 		var peers []seam.Peer
@@ -24,17 +24,17 @@ func TestReplacesNobodyInSight(t *testing.T) {
 	at(7)
 	at(8, "a")
 	for _, c := range []struct {
-		inst    string
-		silent  time.Duration
-		inSight bool
+		inst      string
+		silent    time.Duration
+		reachable bool
 	}{
-		{"a", 0, true},                 // it was away for a minute
-		{"b", 14 * time.Minute, false}, // since the sixth
-		{"c", 20 * time.Minute, false}, // never seen: since the agent began
+		{"a", 0, true},                 // was unreachable for one minute
+		{"b", 14 * time.Minute, false}, // since minute 6
+		{"c", 20 * time.Minute, false}, // never seen, so counted from the agent's start
 	} {
-		silent, inSight := x.Silence(c.inst, began.Add(20*time.Minute))
-		if silent != c.silent || inSight != c.inSight {
-			t.Errorf("%s: silent for %s, in sight %t; expected %s, %t", c.inst, silent, inSight, c.silent, c.inSight)
+		silent, reachable := x.Silence(c.inst, began.Add(20*time.Minute))
+		if silent != c.silent || reachable != c.reachable {
+			t.Errorf("%s: silent for %s, reachable %t; expected %s, %t", c.inst, silent, reachable, c.silent, c.reachable)
 		}
 	}
 }

@@ -14,7 +14,7 @@ type Deps struct {
 	Cluster cluster.Cluster
 	Log     *slog.Logger
 	Now     func() time.Time
-	Notify  func(status string) // systemd's STATUS=
+	Notify  func(status string) // sets systemd's STATUS=
 	Tell    func(member.Notice) // called when a phase begins; it must not block
 
 	Host      seam.Host
@@ -28,12 +28,12 @@ type Deps struct {
 
 // New returns the session of one run of the agent.
 func New(d Deps) *Session {
-	s := &Session{Cluster: d.Cluster, Log: d.Log, Now: d.Now, Board: newBoard(d.Log, d.Notify, d.Now), Absences: &absences{}, disk: d.Disk}
-	s.Board.entered = func() { d.Tell(member.NoticeOf(d.Cluster.Metadata.Name, s.Board.Read())) }
+	s := &Session{Cluster: d.Cluster, Log: d.Log, Now: d.Now, Board: newBoard(d.Log, d.Notify, d.Now), Absences: &Absences{}, disk: d.Disk}
+	s.Board.onEnter = func() { d.Tell(member.NoticeOf(d.Cluster.Metadata.Name, s.Board.Read())) }
 	s.Directory = &LocalDirectory{Session: s, DB: d.Directory, Authority: d.Authority, Changed: make(chan struct{}, 1)}
-	s.Registration = &registration{Session: s, journal: d.Journal, Enroller: &Enroller{Session: s, tpm: d.TPM}}
-	s.Clocks = &clocks{Session: s, own: d.Clock}
-	s.Preparation = &hostPreparation{Session: s, host: d.Host, Done: make(chan struct{})}
+	s.Registration = &Registration{Session: s, journal: d.Journal, Enroller: &Enroller{Session: s, tpm: d.TPM}}
+	s.Clocks = &Clocks{Session: s, local: d.Clock}
+	s.Preparation = &HostPreparation{Session: s, host: d.Host, Done: make(chan struct{})}
 	s.ControlPlaneLock = &ControlPlaneLock{Session: s}
 	return s
 }

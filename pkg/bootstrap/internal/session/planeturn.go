@@ -15,107 +15,107 @@ import (
 // without a renewal.
 const RenewJoinEvery = 20 * time.Second
 
-// ControlPlaneLock lets one control plane at a time touch what all of them are needed for: etcd's
-// voters, API servers and those who lead. It is the turn that joins take.
+// ControlPlaneLock lets one control plane at a time disrupt what the control planes provide together: etcd
+// voters, API servers and leader-elected components. It uses the join turn.
 type ControlPlaneLock struct {
 	*Session
 }
 
-// LockedTask is what a control plane does in its turn.
+// LockedTask is a task that a control plane runs while it holds the lock.
 type LockedTask struct {
-	Kind string // of one kind a restarted agent takes the turn up again
-	Text string // begins the sentences about it, as "they are renewed"
-	// Waits says what it waits for when these control planes are not Ready, "" when for nothing.
-	// nil waits for nobody.
+	Kind string // a restarted agent reacquires the lock for a task of the same kind
+	Text string // a clause that starts status messages, such as "certificates will be renewed"
+	// Waits returns what the task waits for while the given control planes are not Ready, or "" if it can
+	// proceed. If Waits is nil, the task never waits.
 	Waits func(notReady []string) string
 	Do    func(ctx context.Context) error
 }
 
-// WaitingError is no failure, but what a control plane waits for.
+// WaitingError reports that a control plane is waiting, rather than that it has failed.
 type WaitingError struct{ Reason string }
 
 func (w WaitingError) Error() string { return w.Reason }
 
-// Do does an errand, or says what it waits for.
-func (t *ControlPlaneLock) Do(ctx context.Context, e LockedTask) error {
-	release, err := t.Acquire(ctx, e)
+// Do runs the task under the lock, or returns an error that explains the wait.
+func (l *ControlPlaneLock) Do(ctx context.Context, task LockedTask) error {
+	release, err := l.Acquire(ctx, task)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return e.Do(ctx)
+	return task.Do(ctx)
 }
 
-// Acquire keeps the turn for an errand until release is called.
-func (t *ControlPlaneLock) Acquire(ctx context.Context, e LockedTask) (release func(), err error) {
-	if !t.Directory.Available.Load() {
-		return nil, errors.New(e.Text + " once this server's directory answers, which assigns the turns")
+// Acquire takes the lock for a task and holds it until release is called.
+func (l *ControlPlaneLock) Acquire(ctx context.Context, task LockedTask) (release func(), err error) {
+	if !l.Directory.Available.Load() {
+		return nil, errors.New(task.Text + " once the directory, which assigns turns, is available on this server")
 	}
-	if err := t.awaitOthers(ctx, e); err != nil { // who is not Ready may need the turn to join
+	if err := l.checkOthersReady(ctx, task); err != nil { // a control plane that is not Ready may need the turn to join
 		return nil, err
 	}
-	turn, err := t.Directory.AcquireTurn(ctx, e.Kind)
+	turn, err := l.Directory.AcquireTurn(ctx, task.Kind)
 	if err != nil {
-		return nil, fmt.Errorf("%s when it is this server's turn: %w", e.Text, err)
+		return nil, fmt.Errorf("%s once this server gets the turn: %w", task.Text, err)
 	}
 	if !turn.Granted {
-		return nil, WaitingError{fmt.Sprintf("%s when it is this server's turn; %s has the turn now", e.Text, t.Directory.NameOf(ctx, turn.Holder))}
+		return nil, WaitingError{fmt.Sprintf("%s once this server gets the turn (currently held by %s)", task.Text, l.Directory.NameOf(ctx, turn.Holder))}
 	}
-	if err := t.awaitOthers(ctx, e); err != nil {
-		t.Directory.ReleaseTurn(ctx, turn)
+	if err := l.checkOthersReady(ctx, task); err != nil {
+		l.Directory.ReleaseTurn(ctx, turn)
 		return nil, err
 	}
 	ctx, end := context.WithCancel(ctx)
-	go t.renew(ctx, turn)
-	return sync.OnceFunc(func() { end(); t.Directory.ReleaseTurn(ctx, turn) }), nil
+	go l.renew(ctx, turn)
+	return sync.OnceFunc(func() { end(); l.Directory.ReleaseTurn(ctx, turn) }), nil
 }
 
-// Resume takes the turn up again after a restart, as soon as it can be had, for what goes on
-// with or without it. end gives it back.
-func (t *ControlPlaneLock) Resume(ctx context.Context, kind string) (end func()) {
+// Resume reacquires the lock in the background after a restart, for a task that continues with or without
+// it. end releases the lock.
+func (l *ControlPlaneLock) Resume(ctx context.Context, kind string) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var holder sync.WaitGroup
-	if has := t.Directory.turnFor.Load(); t.IsControlPlane() && (has == nil || *has != kind) {
+	if has := l.Directory.turnKind.Load(); l.IsControlPlane() && (has == nil || *has != kind) {
 		holder.Go(func() {
 			hold := LockedTask{Kind: kind, Do: func(ctx context.Context) error { <-ctx.Done(); return nil }}
-			_ = Retry(ctx, func(ctx context.Context) error { return t.Do(ctx, hold) }, func(error) {}) // it ends with ctx
+			_ = Retry(ctx, func(ctx context.Context) error { return l.Do(ctx, hold) }, func(error) {}) // fails only when ctx is done
 		})
 	}
 	return func() { cancel(); holder.Wait() }
 }
 
-// renew keeps the turn, which another takes over after three silent minutes.
-func (t *ControlPlaneLock) renew(ctx context.Context, turn agent.JoinTurn) {
+// renew keeps renewing the turn, which another server may take over after three minutes without a renewal.
+func (l *ControlPlaneLock) renew(ctx context.Context, turn agent.JoinTurn) {
 	for Sleep(ctx, RenewJoinEvery) == nil {
-		if err := t.Directory.DB.RenewJoin(ctx, t.Self.Inst, turn.Token); err != nil && ctx.Err() == nil {
-			t.Log.Warn("renewing this server's turn", "error", err)
+		if err := l.Directory.DB.RenewJoin(ctx, l.Self.Inst, turn.Token); err != nil && ctx.Err() == nil {
+			l.Log.Warn("cannot renew the join turn", "error", err)
 		}
 	}
 }
 
-// awaitOthers says which control planes have to be Ready first.
-func (t *ControlPlaneLock) awaitOthers(ctx context.Context, e LockedTask) error {
-	if e.Waits == nil {
+// checkOthersReady returns an error if the task must wait for other control planes to become Ready.
+func (l *ControlPlaneLock) checkOthersReady(ctx context.Context, task LockedTask) error {
+	if task.Waits == nil {
 		return nil
 	}
-	rows, err := t.Directory.DB.Members(ctx)
+	rows, err := l.Directory.DB.Members(ctx)
 	if err != nil {
-		return fmt.Errorf("%s once the other control planes are known: %w", e.Text, err)
+		return fmt.Errorf("%s once the other control planes can be listed: %w", task.Text, err)
 	}
 	var notReady []string
 	for _, m := range rows {
-		if m.Role != member.ControlPlane || m.Inst == t.Self.Inst {
+		if m.Role != member.ControlPlane || m.Inst == l.Self.Inst {
 			continue
 		}
 		one, cancel := context.WithTimeout(ctx, StatusTimeout)
-		st, err := t.Fabric.Calls.Status(one, agent.Peer{Inst: m.Inst, Address: m.Address})
+		st, err := l.Fabric.Calls.Status(one, agent.Peer{Inst: m.Inst, Address: m.Address})
 		cancel()
 		if err != nil || st.Phase != member.Ready {
 			notReady = append(notReady, m.Name)
 		}
 	}
-	if waits := e.Waits(notReady); waits != "" {
-		return WaitingError{fmt.Sprintf("%s in turns; this server waits for %s", e.Text, waits)}
+	if waits := task.Waits(notReady); waits != "" {
+		return WaitingError{fmt.Sprintf("%s on one control plane at a time; waiting for %s", task.Text, waits)}
 	}
 	return nil
 }

@@ -8,19 +8,19 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// hostPreparation makes this server ready for kubeadm: packages, settings, images.
-type hostPreparation struct {
+// HostPreparation prepares this server for kubeadm: packages, settings and images.
+type HostPreparation struct {
 	*Session
 	host      seam.Host
-	Done      chan struct{}         // closed at its end
-	LastError atomic.Pointer[error] // what hinders it now
+	Done      chan struct{}         // closed when preparation has finished
+	LastError atomic.Pointer[error] // the current failure, if any
 }
 
-// Run prepares the host, beside the roll call and the fence.
-func (h *hostPreparation) Run(ctx context.Context) error {
+// Run prepares the host, concurrently with the roll call and the fence.
+func (h *HostPreparation) Run(ctx context.Context) error {
 	err := Retry(ctx, func(ctx context.Context) error {
 		return h.host.Prepare(ctx, func(p member.Preparation) {
-			h.Log.Debug("preparing", "step", p.Step, "artefacts", p.Artefacts.Done, "bytes", p.Artefacts.Bytes)
+			h.Log.Debug("preparing", "step", p.Step, "artifacts", p.Artefacts.Done, "bytes", p.Artefacts.Bytes)
 			h.Board.Update(func(s *member.Status) { s.Preparation = p })
 		})
 	}, func(err error) {
@@ -38,7 +38,8 @@ func (h *hostPreparation) Run(ctx context.Context) error {
 	return nil
 }
 
-func (h *hostPreparation) IsDone() bool {
+// IsDone reports whether preparation has finished.
+func (h *HostPreparation) IsDone() bool {
 	select {
 	case <-h.Done:
 		return true
@@ -47,13 +48,12 @@ func (h *hostPreparation) IsDone() bool {
 	}
 }
 
-// Await blocks until host preparation is done; its problem is on the
-// board meanwhile.
-func (h *hostPreparation) Await(ctx context.Context) error {
+// Await blocks until preparation has finished. Status shows any failure in the meantime.
+func (h *HostPreparation) Await(ctx context.Context) error {
 	if h.IsDone() {
 		return nil
 	}
-	h.Board.SetWaiting("the preparation of this server: packages, kernel settings and images; journalctl -u muster shows its problems")
+	h.Board.SetWaiting("host preparation: packages, kernel settings and images (see journalctl -u muster)")
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

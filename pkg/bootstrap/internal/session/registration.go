@@ -19,44 +19,43 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Steps in the journal (docs/formats.md): the role that the directory gave.
+// Journal steps (docs/formats.md) that record the role assigned by the directory.
 const (
 	StepControlPlane = "role-control-plane"
 	StepWorker       = "role-worker"
-	// StepSealed says that the cluster that this server initialised was sealed. With
-	// it a server that loses the fence's state is not taken for one that may have been
-	// superseded.
+	// StepSealed records that the cluster which this server initialised was sealed. If the server later
+	// loses its fence state, this step shows that it was not superseded.
 	StepSealed = "sealed"
 )
 
-// registration is this server's place among the members: its certificate of the agent CA,
-// and its row in the directory.
-type registration struct {
+// Registration manages this server's membership: its certificate from the agent CA and its row in the
+// directory.
+type Registration struct {
 	*Session
 	journal  seam.Journal
 	Enroller *Enroller
-	// unapproved says that the last attempt ended at a closed door.
+	// unapproved is true if a closed join policy rejected the last attempt.
 	unapproved atomic.Bool
 }
 
-// Register enrols this server with the agent CA of the decree and gets it a row
-// in the directory. The GO holder signs for itself and opens the directory.
-func (r *registration) Register(ctx context.Context, work *errgroup.Group, d election.Decree, keepDirectory func(context.Context) error) (member.Role, error) {
+// Register enrols this server with the decree's agent CA and obtains a row in the directory. The GO holder
+// signs its own certificate and starts the directory.
+func (r *Registration) Register(ctx context.Context, work *errgroup.Group, d election.Decree, runDirectory func(context.Context) error) (member.Role, error) {
 	node, err := plan.MemberFor(r.Cluster, r.Self.Device, d.Leader.Address)
 	if err != nil {
 		return member.NoRole, Permanent(err)
 	}
-	r.Self.Node.Endpoint = node.Endpoint // the rest stands since settle, and others read it
+	r.Self.Node.Endpoint = node.Endpoint // the other fields are already set, and are read concurrently
 	if err := r.Fabric.Trust.Keep(d.Leader.AgentCAHash); err != nil {
 		return member.NoRole, err
 	}
 	if !r.Fabric.Trust.Enrolled() {
 		r.Board.Enter(member.Enrolling)
 	}
-	if err := r.Board.waitForFunc(ctx, r.ofHolder("a certificate of the agent CA from "+d.Leader.Name), func(ctx context.Context) error { return r.Enrol(ctx, d) }); err != nil {
+	if err := r.Board.waitForFunc(ctx, r.waitReason("an agent certificate from "+d.Leader.Name), func(ctx context.Context) error { return r.Enrol(ctx, d) }); err != nil {
 		return member.NoRole, err
 	}
-	role, err := r.claimRole(ctx, d, func() { work.Go(func() error { return keepDirectory(ctx) }) })
+	role, err := r.claimRole(ctx, d, func() { work.Go(func() error { return runDirectory(ctx) }) })
 	if err != nil {
 		return role, err
 	}
@@ -66,16 +65,16 @@ func (r *registration) Register(ctx context.Context, work *errgroup.Group, d ele
 	return role, nil
 }
 
-// ofHolder is a wait for the holder of GO. Until the cluster is sealed the fence has
-// more to say to it: the holder may be gone for good.
-func (r *registration) ofHolder(what string) func() string {
+// waitReason returns the wait reason for a step that depends on the GO holder. Until the cluster is
+// sealed, it appends the fence's explanation, because the holder may be permanently gone.
+func (r *Registration) waitReason(what string) func() string {
 	return func() string {
 		if r.unapproved.Load() {
-			if key, err := r.KeyHash(); err == nil { // not as a control plane says it: anybody may pose as one
-				return "an operator to approve its fingerprint, " + member.Fingerprint(key)
+			if key, err := r.KeyHash(); err == nil { // computed locally, because anyone could pose as a control plane
+				return "an operator to approve fingerprint " + member.Fingerprint(key)
 			}
 		}
-		d, explanation, _ := r.Fence.look()
+		d, explanation, _ := r.Fence.observe()
 		if d.Phase != election.PhaseGo || d.Mine || explanation == "" {
 			return what
 		}
@@ -83,20 +82,20 @@ func (r *registration) ofHolder(what string) func() string {
 	}
 }
 
-// Enrol gets the leaf of the agent CA that the decree pins, unless this server has one.
-func (r *registration) Enrol(ctx context.Context, d election.Decree) error {
+// Enrol obtains a certificate from the agent CA that the decree pins, unless this server already has one.
+func (r *Registration) Enrol(ctx context.Context, d election.Decree) error {
 	if r.Fabric.Trust.Enrolled() {
 		return nil
 	}
 	return r.Certify(ctx, d, r.ControlPlanes(d))
 }
 
-// Certify gets a leaf of the agent CA that signs now. Who holds that signs for itself.
-func (r *registration) Certify(ctx context.Context, d election.Decree, planes []agent.Peer) error {
+// Certify obtains a certificate from the current agent CA. A server that holds the CA key signs its own.
+func (r *Registration) Certify(ctx context.Context, d election.Decree, planes []agent.Peer) error {
 	t := r.Fabric.Trust
 	csr, err := t.CSR()
 	if err != nil {
-		return Permanent(fmt.Errorf("making a certificate request: %w", err))
+		return Permanent(fmt.Errorf("creating a certificate request: %w", err))
 	}
 	if d.Mine && r.Fabric.Keys.State().CA == 0 {
 		if err := t.Lead(d.Leader.AgentCAHash); err != nil {
@@ -115,8 +114,8 @@ func (r *registration) Certify(ctx context.Context, d election.Decree, planes []
 	return t.Install(e, d.Leader.AgentCAHash)
 }
 
-// claimRole asks for a row in the directory; after a reboot the journal knows.
-func (r *registration) claimRole(ctx context.Context, d election.Decree, keepDirectory func()) (member.Role, error) {
+// claimRole requests a row in the directory. After a reboot, the role comes from the journal instead.
+func (r *Registration) claimRole(ctx context.Context, d election.Decree, runDirectory func()) (member.Role, error) {
 	known := member.NoRole
 	switch {
 	case r.journal.Done(StepControlPlane):
@@ -125,13 +124,13 @@ func (r *registration) claimRole(ctx context.Context, d election.Decree, keepDir
 		known = member.Worker
 	}
 	if d.Mine || known == member.ControlPlane {
-		keepDirectory()
+		runDirectory()
 	}
 	if known != member.NoRole {
 		return known, nil
 	}
 	var role member.Role
-	err := r.Board.waitForFunc(ctx, r.ofHolder("a role from the directory"), func(ctx context.Context) (err error) {
+	err := r.Board.waitForFunc(ctx, r.waitReason("a role from the directory"), func(ctx context.Context) (err error) {
 		if d.Mine {
 			role, err = r.claimOwn(ctx, d)
 			return err
@@ -146,15 +145,15 @@ func (r *registration) claimRole(ctx context.Context, d election.Decree, keepDir
 	if role == member.ControlPlane {
 		step = StepControlPlane
 		if !d.Mine {
-			keepDirectory()
+			runDirectory()
 		}
 	}
 	return role, r.journal.Finish(step)
 }
 
-// claim asks a control plane for a row and learns which generation of the
-// directory it is in. The same claim again is answered with the same role.
-func (r *registration) claim(ctx context.Context, d election.Decree, eligible bool) (member.Role, error) {
+// claim requests a row from a control plane and records the directory's generation. Repeating a claim
+// returns the same role.
+func (r *Registration) claim(ctx context.Context, d election.Decree, eligible bool) (member.Role, error) {
 	var reply agent.RoleReply
 	err := r.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
 		reply, err = r.Fabric.Calls.ClaimRole(ctx, p, agent.RoleRequest{
@@ -164,51 +163,54 @@ func (r *registration) claim(ctx context.Context, d election.Decree, eligible bo
 	if err == nil {
 		r.Directory.ObserveGeneration(reply.Generation)
 	}
-	// Since it enrolled, the door has closed, its admission went with a lost directory, or the CA was replaced.
+	// Since enrolment, the join policy was closed, the admission was lost with the directory, or the CA
+	// was rotated.
 	if errors.Is(err, agent.ErrUnapproved) || errors.As(err, &x509.UnknownAuthorityError{}) {
 		err = cmp.Or(r.Certify(ctx, d, r.ControlPlanes(d)), err)
 	}
 	return reply.Role, err
 }
 
-// ClaimAgain asks for this server's row again: it went with a directory that was
-// lost before Kubernetes knew of it. The role must be the one it has.
-func (r *registration) ClaimAgain(ctx context.Context, d election.Decree) error {
+// ClaimAgain requests this server's row again after the directory was lost before the row was mirrored to
+// Kubernetes. The role must not change.
+func (r *Registration) ClaimAgain(ctx context.Context, d election.Decree) error {
 	role := r.Board.Read().Role
 	got, err := r.claim(ctx, d, r.Self.Eligible && role == member.ControlPlane)
 	if err == nil && got != role {
-		return fmt.Errorf("this server was a %s, but the directory was lost and rebuilt without it, and lists it as a %s now: reinstall it", role, got)
+		return fmt.Errorf("this server was a %s, but the directory was lost and rebuilt without it, and now lists it as a %s: reinstall this server", role, got)
 	}
 	return err
 }
 
-// CallAsMember asks what only a server with a row may ask.
-func (r *registration) CallAsMember(ctx context.Context, d election.Decree, ask func(context.Context, agent.Peer) error) error {
-	err := r.CallControlPlane(ctx, d, ask)
+// CallAsMember makes a call that requires a row in the directory. If the call is refused, it claims the
+// row again.
+func (r *Registration) CallAsMember(ctx context.Context, d election.Decree, call func(context.Context, agent.Peer) error) error {
+	err := r.CallControlPlane(ctx, d, call)
 	if errors.Is(err, agent.ErrRefused) {
 		return errors.Join(err, r.ClaimAgain(ctx, d))
 	}
 	return err
 }
 
-func (r *registration) AcquireJoin(ctx context.Context, d election.Decree) (agent.JoinTurn, error) {
+// AcquireJoin requests the join turn from a control plane. It returns an error if the turn is not granted.
+func (r *Registration) AcquireJoin(ctx context.Context, d election.Decree) (agent.JoinTurn, error) {
 	var turn agent.JoinTurn
 	err := r.CallAsMember(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
 		turn, err = r.Fabric.Calls.AcquireJoin(ctx, p)
 		if err == nil && !turn.Granted {
-			err = fmt.Errorf("it is the turn of %s: %w", turn.Holder, agent.ErrNotReady)
+			err = fmt.Errorf("the join turn is held by %s: %w", turn.Holder, agent.ErrNotReady)
 		}
 		return err
 	})
 	return turn, err
 }
 
-// claimOwn takes the GO holder's place among the control planes.
-func (r *registration) claimOwn(ctx context.Context, d election.Decree) (member.Role, error) {
-	// It starts in 0.3 s, and kubeadm init would wait for two pauses between attempts.
-	const patience, every = time.Second, 20 * time.Millisecond
-	for until := r.Now().Add(patience); !r.Directory.Available.Load() && r.Directory.LastError.Load() == nil && r.Now().Before(until); {
-		if err := Sleep(ctx, every); err != nil {
+// claimOwn registers the GO holder as the first control plane.
+func (r *Registration) claimOwn(ctx context.Context, d election.Decree) (member.Role, error) {
+	// The directory starts in 0.3 s. Poll for it, or two retry delays would hold up kubeadm init.
+	const timeout, interval = time.Second, 20 * time.Millisecond
+	for until := r.Now().Add(timeout); !r.Directory.Available.Load() && r.Directory.LastError.Load() == nil && r.Now().Before(until); {
+		if err := Sleep(ctx, interval); err != nil {
 			return member.NoRole, err
 		}
 	}
@@ -216,7 +218,7 @@ func (r *registration) claimOwn(ctx context.Context, d election.Decree) (member.
 		if why := r.Directory.LastError.Load(); why != nil {
 			return member.NoRole, *why
 		}
-		return member.NoRole, errors.New("the directory of this server is starting")
+		return member.NoRole, errors.New("the directory on this server is starting")
 	}
 	if err := r.bindOwn(ctx); err != nil {
 		return member.NoRole, err
@@ -226,9 +228,8 @@ func (r *registration) claimOwn(ctx context.Context, d election.Decree) (member.
 		Eligible: true, First: true, ControlPlanes: servers.ControlPlanes, Expect: servers.Expect})
 }
 
-// bindOwn binds the GO holder's key, which signed for itself before there was a
-// directory.
-func (r *registration) bindOwn(ctx context.Context) error {
+// bindOwn binds the key of the GO holder, which signed its own certificate before the directory existed.
+func (r *Registration) bindOwn(ctx context.Context) error {
 	key, err := r.KeyHash()
 	if err != nil {
 		return err
@@ -236,31 +237,31 @@ func (r *registration) bindOwn(ctx context.Context) error {
 	return r.Directory.DB.BindKey(ctx, r.Self.Inst, r.Self.HW, key)
 }
 
-// KeyHash is the hash of this server's public key.
-func (r *registration) KeyHash() (string, error) {
+// KeyHash returns the hash of this server's public key.
+func (r *Registration) KeyHash() (string, error) {
 	csr, err := r.Fabric.Trust.CSR()
 	if err != nil {
-		return "", fmt.Errorf("making a certificate request: %w", err)
+		return "", fmt.Errorf("creating a certificate request: %w", err)
 	}
 	return r.Fabric.Trust.KeyOf(csr)
 }
 
-// reportPhases keeps this server's row in the directory true, so that status can
-// tell how far a server was that no longer answers.
-func (r *registration) reportPhases(ctx context.Context) error {
+// reportPhases keeps this server's row in the directory up to date, so that status can show the last phase
+// of an unreachable server.
+func (r *Registration) reportPhases(ctx context.Context) error {
 	var reported member.Phase
 	for {
-		phase, detail, changed := r.Board.look()
+		phase, detail, changed := r.Board.observe()
 		if phase != reported {
-			err := r.reportPhase(ctx, agent.PhaseReport{Phase: phase, Detail: cut(detail)})
+			err := r.reportPhase(ctx, agent.PhaseReport{Phase: phase, Detail: truncateDetail(detail)})
 			if err == nil {
 				reported = phase
 				continue
 			}
-			if errors.Is(err, agent.ErrRefused) { // its row went with a lost directory
+			if errors.Is(err, agent.ErrRefused) { // the row was lost with the directory
 				if err := r.ClaimAgain(ctx, r.Fence.Decree()); err != nil {
-					r.Log.Debug("claiming the row again", "error", err)
-					if errors.Is(err, agent.ErrRefused) { // or it was removed, and should know
+					r.Log.Debug("cannot register in the directory again", "error", err)
+					if errors.Is(err, agent.ErrRefused) { // or this server was removed, which status should show
 						r.Board.SetProblem(err)
 					}
 				}
@@ -278,7 +279,7 @@ func (r *registration) reportPhases(ctx context.Context) error {
 	}
 }
 
-func (r *registration) reportPhase(ctx context.Context, report agent.PhaseReport) error {
+func (r *Registration) reportPhase(ctx context.Context, report agent.PhaseReport) error {
 	if r.Directory.Available.Load() {
 		return r.Directory.DB.SetPhase(ctx, r.Self.Inst, report.Phase, report.Detail)
 	}
@@ -288,15 +289,15 @@ func (r *registration) reportPhase(ctx context.Context, report agent.PhaseReport
 	})
 }
 
-// rowDetail is how much of a sentence a row of the directory holds, in bytes.
-const rowDetail = 1024
+// maxDetailBytes is the maximum size of the detail in a directory row.
+const maxDetailBytes = 1024
 
-// cut shortens a sentence to what a row holds: one that names a hundred missing
-// servers would be refused.
-func cut(sentence string) string {
+// truncateDetail shortens a message to fit into a row. The directory would reject one that lists a hundred
+// missing servers.
+func truncateDetail(detail string) string {
 	const more = "…"
-	if len(sentence) <= rowDetail {
-		return sentence
+	if len(detail) <= maxDetailBytes {
+		return detail
 	}
-	return strings.ToValidUTF8(sentence[:rowDetail-len(more)], "") + more
+	return strings.ToValidUTF8(detail[:maxDetailBytes-len(more)], "") + more
 }

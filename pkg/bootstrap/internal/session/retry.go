@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// permanentError marks an error that another attempt cannot cure.
+// permanentError marks an error that a retry cannot fix.
 type permanentError struct{ error }
 
 func (p permanentError) Unwrap() error { return p.error }
 
-// Permanent wraps an error that a restart or another attempt cannot cure: the
-// agent stops trying and keeps serving status.
+// Permanent wraps an error that neither a retry nor a restart can fix. The agent stops trying and keeps
+// serving its status.
 func Permanent(err error) error { return permanentError{err} }
 
 // PermanentCause returns the error that Permanent wrapped, or nil.
@@ -22,16 +22,15 @@ func PermanentCause(err error) error {
 	return stop.error
 }
 
-// Pauses between attempts: the first is short because most waits at boot are
-// for a peer that is a moment behind, the last is long enough to keep a broken
-// server quiet and short enough for a person who watches.
+// Bounds of the retry backoff. The minimum is short because most waits at boot are for a peer that is only
+// slightly behind. The maximum keeps a broken server quiet, yet responsive for an operator.
 const (
 	MinRetryDelay = 200 * time.Millisecond
 	MaxRetryDelay = 5 * time.Second
 )
 
-// Retry tries until it succeeds, the error is permanent, or ctx ends. failed
-// hears of each failure that is tried again.
+// Retry calls try until it succeeds, the error is permanent, or ctx is done. failed is called for each
+// error that is retried.
 func Retry(ctx context.Context, try func(context.Context) error, failed func(error)) error {
 	pause := MinRetryDelay
 	for {
@@ -53,7 +52,7 @@ func Retry(ctx context.Context, try func(context.Context) error, failed func(err
 	}
 }
 
-// Sleep waits for d or the end of ctx.
+// Sleep waits until d has passed or ctx is done.
 func Sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -65,7 +64,7 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Wake ends the pause of whoever listens, or its next one.
+// Wake signals c without blocking, which ends the receiver's current or next wait.
 func Wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

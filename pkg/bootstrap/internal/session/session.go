@@ -16,9 +16,9 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Session is what all parts of a run share: who this server is, what it reports, and how
-// it reaches the others. self, fabric and fence are there once connected; until then only
-// the boot itself reads them.
+// Session holds what all features share during one run: this server's identity, its status, and the
+// connections to its peers. Self, Fabric and Fence are valid once Connected is true; until then, only the
+// boot sequence may read them.
 type Session struct {
 	Cluster   cluster.Cluster
 	Log       *slog.Logger
@@ -30,19 +30,19 @@ type Session struct {
 	Connected atomic.Bool
 
 	Directory        *LocalDirectory
-	Registration     *registration
-	Clocks           *clocks
-	Preparation      *hostPreparation
+	Registration     *Registration
+	Clocks           *Clocks
+	Preparation      *HostPreparation
 	ControlPlaneLock *ControlPlaneLock
-	Absences         *absences
+	Absences         *Absences
 	disk             NodeDisk
 
-	// AwaitsAgent says that this server lacks only the pinned agent to join. For the exchange
-	// that counts as ready.
+	// AwaitsAgent is true if this server needs only the pinned agent before it can join. Agent upgrades
+	// treat that as ready.
 	AwaitsAgent atomic.Bool
 
 	flagsMu sync.Mutex
-	flags   seam.Flags // as gossip was last told
+	flags   seam.Flags // as last published through gossip
 }
 
 // NodeDisk reports what kubeadm has left on this server's disk.
@@ -54,15 +54,16 @@ type NodeDisk interface {
 // HasNode reports whether kubeadm has created a node on this disk.
 func (s *Session) HasNode() bool { return s.disk.Joined() || s.disk.Initialised() }
 
-// Joining says that this server booted with joining user-data: it has no vote,
-// and comes to a cluster that has formed.
+// Joining reports whether this server booted with joining user-data. Such a server joins a formed cluster
+// and never votes.
 func (s *Session) Joining() bool { return s.Cluster.Spec.Join.CA != "" }
 
+// IsControlPlane reports whether this server has the control plane role.
 func (s *Session) IsControlPlane() bool { return s.Board.Read().Role == member.ControlPlane }
 
-// ControlPlanes are the servers to ask: the leader of the decree first, because
-// it is the first that can answer, then whoever gossip says can. A leader that
-// gossip does not see comes last: each attempt there takes seconds.
+// ControlPlanes returns the control planes to call, in order. The decree's leader is first, because it is
+// the first to become available, followed by those that gossip reports. If gossip does not see the leader,
+// it is last, because each attempt to reach it takes seconds.
 func (s *Session) ControlPlanes(d election.Decree) []agent.Peer {
 	var out []agent.Peer
 	seen := false
@@ -84,17 +85,18 @@ func (s *Session) ControlPlanes(d election.Decree) []agent.Peer {
 	return slices.Insert(out, at, agent.Peer{Inst: d.Leader.Inst, Address: d.Leader.Address})
 }
 
-// CallControlPlane asks one control plane after the other until one answers.
-func (s *Session) CallControlPlane(ctx context.Context, d election.Decree, ask func(context.Context, agent.Peer) error) error {
-	return CallFirst(ctx, s.ControlPlanes(d), ask)
+// CallControlPlane tries each control plane in order until a call succeeds.
+func (s *Session) CallControlPlane(ctx context.Context, d election.Decree, call func(context.Context, agent.Peer) error) error {
+	return CallFirst(ctx, s.ControlPlanes(d), call)
 }
 
-func CallFirst(ctx context.Context, planes []agent.Peer, ask func(context.Context, agent.Peer) error) error {
-	const each = 20 * time.Second
+// CallFirst tries the given control planes in order until a call succeeds.
+func CallFirst(ctx context.Context, planes []agent.Peer, call func(context.Context, agent.Peer) error) error {
+	const timeout = 20 * time.Second
 	var errs []error
 	for _, p := range planes {
-		one, cancel := context.WithTimeout(ctx, each)
-		err := ask(one, p)
+		one, cancel := context.WithTimeout(ctx, timeout)
+		err := call(one, p)
 		cancel()
 		if err == nil {
 			return nil
@@ -102,47 +104,48 @@ func CallFirst(ctx context.Context, planes []agent.Peer, ask func(context.Contex
 		errs = append(errs, err)
 	}
 	if len(errs) == 0 {
-		return errors.New("no control plane is visible; power one on, or check that this server can reach its gossip port")
+		return errors.New("no control plane is reachable; power one on, or check that this server can reach its gossip port")
 	}
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }
 
-// Reply is one server's status, or why there is none.
+// Reply is one server's status, or the error from requesting it.
 type Reply struct {
 	Peer        seam.Peer
 	Status      member.Status
 	Err         error
 	Sent        time.Time
 	Took        time.Duration
-	Unreachable bool // it is a member that gossip does not see
+	Unreachable bool // the server is a member, but gossip does not see it
 	Details     agent.LookReply
 }
 
-// StatusTimeout bounds one server's answer to status.
+// StatusTimeout bounds a status request to one server.
 const StatusTimeout = 2 * time.Second
 
-// QueryAll asks every server in sight at once.
+// QueryAll requests the status of all reachable servers concurrently.
 func (s *Session) QueryAll(ctx context.Context) []Reply {
 	return s.Query(ctx, s.Fabric.Gossip.Peers())
 }
 
+// Query requests the status of the given peers concurrently. The replies are in the same order.
 func (s *Session) Query(ctx context.Context, peers []seam.Peer) []Reply {
-	answers := make([]Reply, len(peers))
+	replies := make([]Reply, len(peers))
 	var all sync.WaitGroup
 	for i, p := range peers {
 		all.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, StatusTimeout)
 			defer cancel()
-			asked := s.Now()
+			sent := s.Now()
 			status, err := s.Fabric.Calls.Status(ctx, agent.Peer{Inst: p.Inst, Address: p.Address})
-			answers[i] = Reply{Peer: p, Status: status, Err: err, Sent: asked, Took: s.Now().Sub(asked)}
+			replies[i] = Reply{Peer: p, Status: status, Err: err, Sent: sent, Took: s.Now().Sub(sent)}
 		})
 	}
 	all.Wait()
-	return answers
+	return replies
 }
 
-// Peer finds an instance by gossip, or the leader by the decree.
+// Peer looks up an instance in gossip, falling back to the decree's leader.
 func (s *Session) Peer(inst string) (agent.Peer, bool) {
 	for _, p := range s.Fabric.Gossip.Peers() {
 		if p.Inst == inst {
@@ -155,8 +158,8 @@ func (s *Session) Peer(inst string) (agent.Peer, bool) {
 	return agent.Peer{}, false
 }
 
-// SetFlags changes what this server says of itself. Gossip hears of it under the
-// lock: the last to speak must be the one that knows most.
+// SetFlags updates this server's gossip flags. It publishes them under the lock, so that an older update
+// cannot overwrite a newer one.
 func (s *Session) SetFlags(change func(*seam.Flags)) {
 	s.flagsMu.Lock()
 	defer s.flagsMu.Unlock()
@@ -169,8 +172,8 @@ func (s *Session) SetFlags(change func(*seam.Flags)) {
 	}
 }
 
-// AwaitDecree returns the first decree that is good enough. Meanwhile this server
-// waits for what the fence waits for.
+// AwaitDecree returns the first decree that good accepts. In the meantime, status shows the fence's wait
+// reason.
 func (s *Session) AwaitDecree(ctx context.Context, good func(election.Decree) bool) (election.Decree, error) {
 	return s.Fence.Await(ctx, func(d election.Decree, explanation string) bool {
 		if good(d) {

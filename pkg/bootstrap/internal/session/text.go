@@ -9,23 +9,24 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// passing is what differs each time in errors that say the same: the time of day, how
-// long something took, the port that a connection came from, and the name of a temporary file.
-var passing = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[.\d]*(Z| ?[+-]\d\d:?\d\d)?( [A-Z]{3,4})?( m=[+-][.\d]+)?` +
+// volatileText matches the parts that vary between otherwise identical errors: timestamps, durations,
+// source ports and temporary file names.
+var volatileText = regexp.MustCompile(`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d[.\d]*(Z| ?[+-]\d\d:?\d\d)?( [A-Z]{3,4})?( m=[+-][.\d]+)?` +
 	`|[A-Z][a-z]{2} \d\d? \d\d:\d\d:\d\d UTC|\b(\d+(\.\d+)?(h|m|s|ms|µs|ns))+\b|:\d+->|/\.muster-\S+-\d+`)
 
-// EqualIgnoringTimes says whether two sentences say the same, so that the journal does not get
-// a line each time.
-func EqualIgnoringTimes(a, b string) bool { return steady(a) == steady(b) }
+// EqualIgnoringTimes reports whether two messages are equal apart from their volatile parts. Callers use
+// it to avoid logging the same message repeatedly.
+func EqualIgnoringTimes(a, b string) bool { return normalise(a) == normalise(b) }
 
-func steady(sentence string) string { return passing.ReplaceAllString(sentence, "…") }
+func normalise(message string) string { return volatileText.ReplaceAllString(message, "…") }
 
+// FormatTime formats a time for messages, in UTC and to the minute.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// ShortHash is enough of a sha256 for a person to compare.
+// ShortHash abbreviates a sha256 for display.
 func ShortHash(sum string) string { return sum[:min(12, len(sum))] }
 
-// JoinNames names the first of many.
+// JoinNames joins names with commas, truncating a long list.
 func JoinNames(names []string) string {
 	const most = 10
 	if len(names) > most {
@@ -34,7 +35,7 @@ func JoinNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// Sanitise is another server's text, fit to be shown.
+// Sanitise makes text from another server safe to display, and truncates it to longest bytes.
 func Sanitise(text string, longest int) string {
 	text = cluster.Visible(text)
 	return strings.ToValidUTF8(text[:min(len(text), longest)], "")

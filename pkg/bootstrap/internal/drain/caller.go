@@ -10,18 +10,18 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Caller asks control planes for the rounds of this server's drain.
+// Caller requests the rounds of this server's drain from the control planes.
 type Caller struct {
 	*session.Session
-	// Evict asks for the evict step. unknown says that a control plane does not know that step.
+	// Evict requests the evict step. unknown is true if a control plane does not support that step.
 	Evict func(context.Context, *agent.DrainRequest) (reply agent.DrainReply, unknown bool, err error)
-	// EvictAll asks for the drain step of earlier releases.
+	// EvictAll requests the drain step of earlier releases.
 	EvictAll func(context.Context) ([]string, error)
 }
 
-// Advance lists the pods if that is still to do, and then does a round if one is due. Listing
-// evicts nothing, so a lost reply cannot put replacement pods on the list. beforeEvicting is
-// called before each round that evicts.
+// Advance lists the pods if necessary, and then runs a round if one is due. Listing evicts nothing, so a
+// lost reply cannot put replacement pods on the list. beforeEvicting is called before each round that
+// evicts.
 func (c Caller) Advance(ctx context.Context, p *Progress, beforeEvicting func()) error {
 	if !p.Listed() {
 		if err := c.round(ctx, p, nil); err != nil || len(p.Next(c.Now())) == 0 {
@@ -42,7 +42,7 @@ func (c Caller) round(ctx context.Context, p *Progress, pods []agent.PodRef) err
 	reply, unknown, err := c.Evict(ctx, &agent.DrainRequest{Evict: pods})
 	if unknown {
 		if c.Cluster.Spec.Upkeep.Drain.Protects() || p.Protected() {
-			return fmt.Errorf("only a control plane with an earlier agent answers, and it would evict protected pods; upgrade its agent: %w", err)
+			return fmt.Errorf("the only reachable control plane runs an older agent, which would evict protected pods; upgrade its agent: %w", err)
 		}
 		var lines []string
 		lines, err = c.EvictAll(ctx)
@@ -97,7 +97,7 @@ func EvictListed(ctx context.Context, k PodEvictor, node string, r *agent.DrainR
 	return Round(ctx, k, pods, r.Evict), nil
 }
 
-// EvictAll serves the drain step, which only callers of earlier releases ask for.
+// EvictAll serves the drain step, which only agents of earlier releases request.
 func EvictAll(ctx context.Context, k PodEvictor, node string) ([]string, error) {
 	pods, err := k.Pods(ctx, node)
 	if err != nil {

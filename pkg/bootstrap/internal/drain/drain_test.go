@@ -15,8 +15,8 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// node is an API server with the pods of one node. Evicted pods terminate for 20 s. One that
-// tolerates the cordon is replaced at once.
+// node is a fake API server with the pods of one node. Evicted pods terminate for 20 s. A pod that
+// tolerates the cordon is replaced immediately.
 type node struct {
 	pods    []plan.Pod
 	refuse  func(plan.Pod) error
@@ -58,7 +58,7 @@ func (n *node) Evict(_ context.Context, p plan.Pod) error {
 	return nil
 }
 
-// run does rounds as the agent does, until the drain is done or for a time.
+// run runs rounds as the agent does, until the drain is done or limit has passed.
 func (n *node) run(t *testing.T, p *Progress, limit time.Duration) {
 	for end := time.Now().Add(limit); !p.Done() && time.Now().Before(end); time.Sleep(3 * time.Second) {
 		if p.Due(time.Now()) {

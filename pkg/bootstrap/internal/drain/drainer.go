@@ -15,10 +15,11 @@ import (
 // State is the result of one step of a drain.
 type State int
 
+// Drain states.
 const (
-	Pending  State = iota // call step again
+	Pending  State = iota // call Step again
 	Done                  // the task may begin
-	TimedOut              // uncordon the node, call reset, and wait until retryAt
+	TimedOut              // uncordon the node, call Reset, and wait until RetryAt
 )
 
 // drainBlockedAfter is how long a drain may make no progress before it is reported as blocked.
@@ -28,16 +29,16 @@ const drainBlockedAfter = 5 * time.Minute
 // CordonLag is how long the status may lag behind a cordon.
 const CordonLag = 2 * time.Minute
 
-// Drainer drains this server's node unattended, as spec.upkeep.drain says. It is used by one
-// goroutine. Its state is in memory only, so a restarted agent starts a new attempt at once.
+// Drainer drains this server's node unattended, according to spec.upkeep.drain. It is not safe for
+// concurrent use. Its state is in memory only, so a restarted agent starts a new attempt immediately.
 type Drainer struct {
 	*session.Session
-	server Deps
+	deps Deps
 
 	attempt drainAttempt
 	blocked member.DrainStatus // as published
-	// carried is set when blocked is from an earlier attempt. Evicting the pods that arrived
-	// since then is no progress, and must not reset the alert.
+	// carried is set when blocked is from an earlier attempt. Evicting the pods that have arrived since
+	// then does not count as progress, and must not reset the alert.
 	carried bool
 }
 
@@ -45,18 +46,18 @@ type Drainer struct {
 type drainAttempt struct {
 	Progress
 	began     time.Time
-	ended     time.Time // of the last round
+	ended     time.Time // when the last round ended
 	state     State
 	reason    string
 	announced bool // the losses were reported
 }
 
-// Step does one round of the drain. Unless the drain is done, the error says why. After
-// drainDone or drainGaveUp it returns the same state until reset.
+// Step runs one round of the drain. Unless the drain is done, the error gives the reason. After Done or
+// TimedOut, it returns the same state until Reset.
 func (d *Drainer) Step(ctx context.Context, task member.Task) (State, error) {
 	a := &d.attempt
 	if a.state == Done && !d.Board.Read().Cordoned && d.Now().Sub(a.ended) > CordonLag {
-		d.Reset() // somebody uncordoned the node before the task began, so it may have new pods
+		d.Reset() // the node was uncordoned before the task began, so it may have new pods
 	}
 	if a.began.IsZero() {
 		a.began = d.Now()
@@ -75,33 +76,33 @@ func (d *Drainer) Step(ctx context.Context, task member.Task) (State, error) {
 	case Done:
 		return a.state, nil
 	case TimedOut:
-		return a.state, errors.New("its drain timed out: " + a.reason)
+		return a.state, errors.New("drain timed out: " + a.reason)
 	}
-	return a.state, fmt.Errorf("its node is being drained (since %s): %s", session.FormatTime(a.began), a.reason)
+	return a.state, fmt.Errorf("draining the node (since %s): %s", session.FormatTime(a.began), a.reason)
 }
 
 func (d *Drainer) round(ctx context.Context, task member.Task) error {
 	a := &d.attempt
 	caller := Caller{Session: d.Session,
 		Evict: func(ctx context.Context, r *agent.DrainRequest) (agent.DrainReply, bool, error) {
-			reply, err := d.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepEvict, Drain: r})
+			reply, err := d.deps.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepEvict, Drain: r})
 			return reply.Drain, errors.Is(err, agent.ErrRefused), err
 		},
 		EvictAll: func(ctx context.Context) ([]string, error) {
-			reply, err := d.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepDrain})
+			reply, err := d.deps.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepDrain})
 			return reply.Pods, err
 		},
 	}
 	return caller.Advance(ctx, &a.Progress, func() {
 		if losses := a.Losses(); len(losses) > 0 && !a.announced {
-			d.server.Report(ctx, task, "drain deletes pods or their data permanently: "+session.JoinNames(losses), true)
+			d.deps.Report(ctx, task, "drain will permanently delete pods or their data: "+session.JoinNames(losses), true)
 		}
 		a.announced = true
 	})
 }
 
-// decide applies the timeout, and publishes whether the drain is blocked. current says that
-// the list of remaining pods is up to date.
+// decide applies the timeout, and publishes whether the drain is blocked. current is true if the list of
+// remaining pods is up to date.
 func (d *Drainer) decide(ctx context.Context, task member.Task, current bool) State {
 	a, policy, now := &d.attempt, d.Cluster.Spec.Upkeep.Drain.WithDefaults(), d.Now()
 	timedOut := now.Sub(a.began) >= policy.Timeout
@@ -116,17 +117,17 @@ func (d *Drainer) decide(ctx context.Context, task member.Task, current bool) St
 		d.publish(member.DrainStatus{})
 		return Done
 	case timedOut && policy.OnTimeout == cluster.DrainProceed && current && !a.Protected():
-		d.server.Report(ctx, task, fmt.Sprintf("drain timed out after %s, proceeding with pods left: %s", policy.Timeout, a.reason), true)
+		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out after %s, proceeding with pods remaining: %s", policy.Timeout, a.reason), true)
 		d.publish(member.DrainStatus{})
 		return Done
 	case timedOut && policy.OnTimeout != cluster.DrainWait:
 		blocked.RetryAt = now.Add(policy.RetryAfter)
-		d.server.Report(ctx, task, fmt.Sprintf("drain timed out, retrying at %s: %s", session.FormatTime(blocked.RetryAt), a.reason), true)
+		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out, retrying at %s: %s", session.FormatTime(blocked.RetryAt), a.reason), true)
 		d.publish(blocked)
 		return TimedOut
 	case d.carried || now.Sub(blocked.Since) >= drainBlockedAfter:
 		if d.blocked.Since.IsZero() {
-			d.server.Report(ctx, task, "drain is blocked: "+a.reason, true)
+			d.deps.Report(ctx, task, "drain is blocked: "+a.reason, true)
 		}
 		d.publish(blocked)
 	default:
@@ -156,7 +157,7 @@ func (d *Drainer) Forget() {
 	d.Reset()
 }
 
-// RetryAt is the time before which no new attempt starts; it is zero when one may start now.
+// RetryAt returns the earliest time for a new attempt, or the zero time if one may start now.
 func (d *Drainer) RetryAt() time.Time {
 	if d.Now().Before(d.blocked.RetryAt) {
 		return d.blocked.RetryAt
@@ -164,10 +165,10 @@ func (d *Drainer) RetryAt() time.Time {
 	return time.Time{}
 }
 
-// Backoff says why no new attempt starts now; it is nil when one may.
+// Backoff returns an error if a new attempt must not start yet.
 func (d *Drainer) Backoff() error {
 	if at := d.RetryAt(); !at.IsZero() {
-		return errors.New("its drain timed out, and is retried at " + session.FormatTime(at))
+		return errors.New("drain timed out, retrying at " + session.FormatTime(at))
 	}
 	return nil
 }

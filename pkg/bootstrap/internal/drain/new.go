@@ -15,4 +15,4 @@ type Deps interface {
 }
 
 // New returns a drainer for this server's node.
-func New(s *session.Session, d Deps) *Drainer { return &Drainer{Session: s, server: d} }
+func New(s *session.Session, d Deps) *Drainer { return &Drainer{Session: s, deps: d} }

@@ -36,7 +36,7 @@ func Protect(pods []plan.Pod, policy cluster.Drain) []plan.Pod {
 // Protected reports whether a pod blocks a drain although Kubernetes might allow its eviction.
 func Protected(p plan.Pod) bool { return p.ProtectedBy != "" && !p.Terminating }
 
-// Loss names what the eviction of a pod destroys; it is empty if nothing is lost.
+// Loss describes what evicting a pod destroys. It is empty if nothing is lost.
 func Loss(p plan.Pod) string {
 	var lost []string
 	if p.SafeToEvict || p.Terminating || Protected(p) {
@@ -53,7 +53,8 @@ func Loss(p plan.Pod) string {
 
 const terminating = "terminating"
 
-// detail says why a pod needs no eviction, or gets none; it is empty for all other pods.
+// detail explains why a pod is not evicted: it is protected or already terminating. It is empty for all
+// other pods.
 func detail(p plan.Pod) string {
 	if Protected(p) {
 		return "protected by " + p.ProtectedBy + " (delete the pod, or annotate it with " + plan.AnnotationSafeToEvict + "=true)"

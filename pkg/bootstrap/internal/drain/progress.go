@@ -11,51 +11,51 @@ import (
 
 // Limits on the load that one drain puts on the API server.
 const (
-	maxEvictions = 10               // in one round
-	maxRetries   = 5                // of those, for pods that were refused before
-	retryPause   = 5 * time.Second  // between two evictions of the same pod
-	slowAfter    = 30 * time.Second // without progress, after which rounds are slowPause apart
-	slowPause    = 10 * time.Second
+	maxEvictions  = 10               // in one round
+	maxRetries    = 5                // of those, for pods that were refused before
+	retryInterval = 5 * time.Second  // between two evictions of the same pod
+	slowAfter     = 30 * time.Second // without progress, after which rounds are slowPause apart
+	slowInterval  = 10 * time.Second
 )
 
 // Progress is one attempt to drain a node. The zero value has not listed the pods yet.
 type Progress struct {
-	listed    bool
-	pods      []awaited
-	moved     time.Time // when the pods were listed, or one last began to terminate or was gone
-	asked     time.Time
-	throttled bool
+	listed       bool
+	pods         []trackedPod
+	lastProgress time.Time // when the pods were listed, or a pod last began to terminate or disappeared
+	lastRound    time.Time
+	throttled    bool
 }
 
-type awaited struct {
+type trackedPod struct {
 	agent.DrainPod
-	tried   time.Time // zero until an eviction was answered
-	evicted bool      // it was seen terminating
+	tried   time.Time // zero until an eviction request has had a response
+	evicted bool      // the pod was seen terminating
 }
 
-// is matches by name alone where a control plane of an earlier release gave no UID.
-func (a awaited) is(p agent.DrainPod) bool {
+// is matches by name alone if a control plane of an earlier release sent no UID.
+func (a trackedPod) is(p agent.DrainPod) bool {
 	return a.Name == p.Name && (a.UID == p.UID || a.UID == "" || p.UID == "")
 }
 
-// Listed reports whether the list of pods was taken.
+// Listed reports whether the pods have been listed.
 func (p *Progress) Listed() bool { return p.listed }
 
 // Done reports whether all listed pods are gone.
 func (p *Progress) Done() bool { return p.listed && len(p.pods) == 0 }
 
 // Moved returns the time of the last progress; it is zero until the pods are listed.
-func (p *Progress) Moved() time.Time { return p.moved }
+func (p *Progress) Moved() time.Time { return p.lastProgress }
 
 // Protected reports whether a protected pod blocks the drain.
 func (p *Progress) Protected() bool {
-	return slices.ContainsFunc(p.pods, func(a awaited) bool { return a.Protected })
+	return slices.ContainsFunc(p.pods, func(a trackedPod) bool { return a.Protected })
 }
 
 // Due reports whether the next round should be requested.
 func (p *Progress) Due(now time.Time) bool {
-	slow := p.throttled || p.listed && now.Sub(p.moved) >= slowAfter
-	return !p.Done() && (!slow || now.Sub(p.asked) >= slowPause)
+	slow := p.throttled || p.listed && now.Sub(p.lastProgress) >= slowAfter
+	return !p.Done() && (!slow || now.Sub(p.lastRound) >= slowInterval)
 }
 
 // Next returns the pods to evict in the next round, those tried longest ago first. Like
@@ -66,8 +66,8 @@ func (p *Progress) Next(now time.Time) []agent.PodRef {
 	}
 	var evict []agent.PodRef
 	retries := 0
-	for _, a := range slices.SortedStableFunc(slices.Values(p.pods), func(a, b awaited) int { return a.tried.Compare(b.tried) }) {
-		if a.Terminating || now.Sub(a.tried) < retryPause {
+	for _, a := range slices.SortedStableFunc(slices.Values(p.pods), func(a, b trackedPod) int { return a.tried.Compare(b.tried) }) {
+		if a.Terminating || now.Sub(a.tried) < retryInterval {
 			continue
 		}
 		if !a.tried.IsZero() {
@@ -84,31 +84,31 @@ func (p *Progress) Next(now time.Time) []agent.PodRef {
 // Note records the reply to a round. The first reply is the list; later pods are ignored.
 func (p *Progress) Note(reply agent.DrainReply, now time.Time) {
 	if !p.listed {
-		p.listed, p.moved = true, now
+		p.listed, p.lastProgress = true, now
 		for _, pod := range reply.Pods {
 			if !pod.Ended {
-				p.pods = append(p.pods, awaited{DrainPod: pod})
+				p.pods = append(p.pods, trackedPod{DrainPod: pod})
 			}
 		}
 	}
-	p.asked, p.throttled = now, reply.Throttled
-	var left []awaited
+	p.lastRound, p.throttled = now, reply.Throttled
+	var left []trackedPod
 	for _, a := range p.pods {
 		i := slices.IndexFunc(reply.Pods, a.is)
 		// A pod that ended because it was evicted may still have its volumes mounted.
 		if i < 0 || reply.Pods[i].Ended && !reply.Pods[i].Terminating {
-			p.moved = now
+			p.lastProgress = now
 			continue
 		}
 		pod := reply.Pods[i]
 		if pod.Terminating && !a.evicted {
-			a.evicted, p.moved = true, now
+			a.evicted, p.lastProgress = true, now
 		}
 		switch {
 		case pod.Detail != "" && !pod.Protected:
 			a.tried = now
 		case pod.Detail == "" && !a.Protected:
-			pod.Detail = a.Detail // the last refusal stands until the pod is tried again
+			pod.Detail = a.Detail // keep the last refusal until the pod is tried again
 		}
 		pod.UID = cmp.Or(pod.UID, a.UID)
 		a.DrainPod = pod

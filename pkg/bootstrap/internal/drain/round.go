@@ -10,16 +10,16 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Evictor asks the API server to evict a pod. Its error says what prevents that.
+// Evictor asks the API server to evict a pod. The error explains what prevents the eviction.
 type Evictor interface {
 	Evict(ctx context.Context, p plan.Pod) error
 }
 
-// roundTime is how long a round starts new evictions. One eviction may take 10 s, and the
-// caller waits 20 s for the reply.
-const roundTime = 5 * time.Second
+// roundTimeout is the time after which a round starts no more evictions. One eviction may take 10 s, and
+// the caller waits 20 s for the reply.
+const roundTimeout = 5 * time.Second
 
-// Round evicts those of a node's pods that the caller names, in the caller's order.
+// Round evicts the pods that the caller lists in evict, in that order.
 func Round(ctx context.Context, api Evictor, pods []plan.Pod, evict []agent.PodRef) agent.DrainReply {
 	var reply agent.DrainReply
 	pods = slices.DeleteFunc(slices.Clone(pods), staysOnNode)
@@ -40,19 +40,19 @@ func Round(ctx context.Context, api Evictor, pods []plan.Pod, evict []agent.PodR
 		} else {
 			reply.Pods[i].Detail, reply.Pods[i].Terminating = terminating, true
 		}
-		if reply.Throttled || time.Since(began) > roundTime {
+		if reply.Throttled || time.Since(began) > roundTimeout {
 			break
 		}
 	}
 	return reply
 }
 
-// RoundWithoutList serves a caller of an earlier release, which keeps no list and repeats its
-// request until no pod is named.
+// RoundWithoutList serves a caller of an earlier release, which keeps no list and repeats its request
+// until the reply lists no pods.
 //
-// Pods that tolerate the cordon may be replaced on the same node, so they are evicted last and
-// are not waited for. They go oldest first, and the first refusal ends the round: a replacement
-// is then never evicted again while an older pod is blocked.
+// Pods that tolerate the cordon may be replaced on the same node, so they are evicted last and are not
+// waited for. They are evicted oldest first, and the first refusal ends the round, so that a replacement
+// is never evicted while an older pod is blocked.
 func RoundWithoutList(ctx context.Context, api Evictor, pods []plan.Pod) []string {
 	pods = Evictable(pods)
 	var evict []agent.PodRef

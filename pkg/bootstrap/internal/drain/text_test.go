@@ -8,8 +8,8 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Pods of the node itself stay, and those that lose something or block the drain are named.
-func TestDrainTold(t *testing.T) {
+// Pods that belong to the node are not counted, and those that lose data or block the drain are listed.
+func TestDescribeDrain(t *testing.T) {
 	pods := []plan.Pod{
 		{Namespace: "kube-system", Name: "etcd-cp2", Owner: "Node", Static: true},
 		{Namespace: "kube-system", Name: "kube-proxy-x", Owner: "DaemonSet"},
@@ -21,12 +21,12 @@ func TestDrainTold(t *testing.T) {
 		{Namespace: "default", Name: "db", Owner: "StatefulSet", EmptyDirs: "data", ProtectedBy: "spec.upkeep.drain.emptyDir"},
 	}
 	want := []string{
-		"Its node cp2 is cordoned and drained: 5 pods move to other nodes.",
-		"DANGER: no controller restarts the pod default/bare: it is permanently deleted.",
-		"DANGER: the pod default/cache loses its emptyDir data (data, tmp).",
-		"The pod default/db is protected by spec.upkeep.drain.emptyDir, and blocks the drain until it is gone.",
+		"Node cp2 will be cordoned and drained: 5 pods will be evicted.",
+		"DANGER: pod default/bare has no controller and will be permanently deleted.",
+		"DANGER: pod default/cache will lose its emptyDir data (data, tmp).",
+		"Pod default/db is protected by spec.upkeep.drain.emptyDir, and blocks the drain until it is removed.",
 	}
 	if diff := cmp.Diff(want, DescribeDrain("cp2", pods)); diff != "" {
-		t.Errorf("what is said (-want +got)\n%s", diff)
+		t.Errorf("DescribeDrain (-want +got)\n%s", diff)
 	}
 }

@@ -10,36 +10,36 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// DescribeDrain says what a drain does and what it risks.
+// DescribeDrain describes the effects and risks of draining a node.
 func DescribeDrain(node string, pods []plan.Pod) []string {
 	pods = Evictable(pods)
-	told := []string{fmt.Sprintf("Its node %s is cordoned and drained: %d pods move to other nodes.", node, len(pods))}
+	lines := []string{fmt.Sprintf("Node %s will be cordoned and drained: %d pods will be evicted.", node, len(pods))}
 	for _, p := range pods {
 		switch {
 		case Protected(p):
-			told = append(told, fmt.Sprintf("The pod %s is protected by %s, and blocks the drain until it is gone.", p, p.ProtectedBy))
+			lines = append(lines, fmt.Sprintf("Pod %s is protected by %s, and blocks the drain until it is removed.", p, p.ProtectedBy))
 		case Loss(p) == "":
 		case p.Owner == "":
-			told = append(told, fmt.Sprintf("DANGER: no controller restarts the pod %s: it is permanently deleted.", p))
+			lines = append(lines, fmt.Sprintf("DANGER: pod %s has no controller and will be permanently deleted.", p))
 		default:
-			told = append(told, fmt.Sprintf("DANGER: the pod %s loses its emptyDir data (%s).", p, p.EmptyDirs))
+			lines = append(lines, fmt.Sprintf("DANGER: pod %s will lose its emptyDir data (%s).", p, p.EmptyDirs))
 		}
 	}
-	return told
+	return lines
 }
 
-// drainOutlookTime bounds the listing of pods for a dry run, because an operator is waiting.
-const drainOutlookTime = 20 * time.Second
+// dryRunTimeout bounds the listing of pods for a dry run, because an operator is waiting.
+const dryRunTimeout = 20 * time.Second
 
-// Warnings names the pods that the drains of some nodes would destroy, or be blocked by.
-func Warnings(ctx context.Context, k PodLister, policy cluster.Drain, nodes []string) (sentences []string) {
-	ctx, cancel := context.WithTimeout(ctx, drainOutlookTime)
+// Warnings lists the pods that draining the given nodes would destroy, and those that would block a drain.
+func Warnings(ctx context.Context, k PodLister, policy cluster.Drain, nodes []string) (warnings []string) {
+	ctx, cancel := context.WithTimeout(ctx, dryRunTimeout)
 	defer cancel()
 	var lost, protected []string
 	for i, node := range nodes {
 		pods, err := k.Pods(ctx, node)
 		if err != nil {
-			sentences = append(sentences, fmt.Sprintf("The pods on %s were not checked for data that a drain deletes: %s.", session.JoinNames(nodes[i:]), err))
+			warnings = append(warnings, fmt.Sprintf("Could not check the pods on %s for data that a drain would delete: %s.", session.JoinNames(nodes[i:]), err))
 			break
 		}
 		for _, p := range Evictable(Protect(pods, policy)) {
@@ -51,13 +51,13 @@ func Warnings(ctx context.Context, k PodLister, policy cluster.Drain, nodes []st
 		}
 	}
 	if len(lost) > 0 {
-		sentences = append(sentences, "WARNING: drains permanently delete emptyDir data and pods without a controller: "+session.JoinNames(lost)+". spec.upkeep.drain can protect such pods.")
+		warnings = append(warnings, "WARNING: draining permanently deletes emptyDir data and pods without a controller: "+session.JoinNames(lost)+". Use spec.upkeep.drain to protect these pods.")
 	}
 	if len(protected) > 0 {
-		sentences = append(sentences, "These protected pods block the drain of their node until they are gone: "+session.JoinNames(protected)+".")
+		warnings = append(warnings, "These protected pods block the drain of their node until they are removed: "+session.JoinNames(protected)+".")
 	}
-	for i, s := range sentences {
-		sentences[i] = cluster.Visible(s)
+	for i, s := range warnings {
+		warnings[i] = cluster.Visible(s)
 	}
-	return sentences
+	return warnings
 }

@@ -10,44 +10,43 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Times of the exchange of agents, one server at a time.
+// Timing of the rolling agent upgrade.
 const (
-	// agentSilence is how long a server must not have answered before the others go on
-	// without it; it has its turn when it is back. A reboot is shorter.
-	agentSilence = SkipAfter
-	// AgentClaim is how long a server says that it is next before it begins. In that
-	// time every other server hears of it, also one that thought it gone.
+	// agentSkipAfter is how long a server must be unreachable before the others continue without it. It is
+	// upgraded when it returns. A reboot takes less time.
+	agentSkipAfter = SkipAfter
+	// AgentClaim is how long a server advertises that it is next before it begins. That gives every other
+	// server time to see the claim, including one that considered it unreachable.
 	AgentClaim = 10 * time.Second
 )
 
-// AgentPeer is a server as another one sees it that wants to exchange its agent.
+// AgentPeer is a server as seen by a peer that wants to upgrade its own agent.
 type AgentPeer struct {
 	Inst, Name string
 	Role       member.Role
 	Answers    bool
-	Silent     time.Duration // for how long it has not answered
+	Silent     time.Duration // how long it has been unreachable
 	Ready      bool
 	Agent      member.AgentStatus
 }
 
-// AgentStep is what a server does about its agent now.
+// AgentStep is a server's next action in an agent upgrade.
 type AgentStep string
 
-// Steps.
+// Agent upgrade steps.
 const (
-	agentKeep  AgentStep = "keep"  // it runs what is pinned, or nothing is
-	agentHold  AgentStep = "hold"  // the agent was tried, here or elsewhere, and did not do
+	agentKeep  AgentStep = "keep"  // the pinned agent is running, or none is pinned
+	agentHold  AgentStep = "hold"  // the pinned agent was rolled back on this or another server
 	agentWait  AgentStep = "wait"  // another server is first
-	AgentFirst AgentStep = "first" // it is this server's turn
+	AgentFirst AgentStep = "first" // this server may upgrade now
 )
 
-// AgentTurn decides whether it is a server's turn to exchange its agent for the pinned
-// one, and says why not. Servers go in one order, workers first, because least hangs
-// on them; each waits until all before it run the pinned agent and are Ready. So one
-// exchanges at a time, without a lock that a new agent would have to give back, and
-// the first one whose agent does not do holds all others up.
+// AgentTurn decides whether a server may upgrade to the pinned agent, and gives the reason if not. Servers
+// upgrade in a fixed order, workers first because least depends on them. Each waits until all earlier
+// servers run the pinned agent and are Ready. This upgrades one server at a time without a lock that the
+// new agent would have to release, and the first failure halts the rollout.
 //
-// ahead is how many are before it in that order and not done.
+// ahead is the number of earlier servers that have not finished.
 func AgentTurn(self AgentPeer, pinned string, others []AgentPeer) (step AgentStep, why string, ahead int) {
 	switch {
 	case pinned == "" || self.Agent.SHA256 == pinned:
@@ -57,27 +56,27 @@ func AgentTurn(self AgentPeer, pinned string, others []AgentPeer) (step AgentSte
 	}
 	for _, p := range others {
 		if p.Answers && p.Agent.State == member.AgentReturned && p.Agent.Pinned == pinned {
-			return agentHold, fmt.Sprintf("%s tried it and went back: %s", p.Name, p.Agent.Detail), 0
+			return agentHold, fmt.Sprintf("the upgrade was rolled back on %s: %s", p.Name, p.Agent.Detail), 0
 		}
 	}
 	var blocking string
-	say := func(text string) { blocking = cmp.Or(blocking, text) }
+	block := func(text string) { blocking = cmp.Or(blocking, text) }
 	for _, p := range slices.SortedFunc(slices.Values(others), agentOrder) {
 		before := agentOrder(p, self) < 0
 		switch {
 		case !p.Answers:
-			if before && p.Silent < agentSilence {
-				say(fmt.Sprintf("%s, which does not answer and is skipped after %s", p.Name, agentSilence))
+			if before && p.Silent < agentSkipAfter {
+				block(fmt.Sprintf("%s, which is unreachable and will be skipped after %s", p.Name, agentSkipAfter))
 				ahead++
 			}
 		case p.Agent.State == member.AgentTrial:
-			say(p.Name + ", which is trying it")
+			block(p.Name + ", whose new agent is in its trial period")
 			ahead++
 		case before && p.Agent.SHA256 != pinned:
-			say(p.Name + ", which is upgraded before this server")
+			block(p.Name + ", which must be upgraded first")
 			ahead++
 		case before && !p.Ready:
-			say(p.Name + ", which runs it but is not ready")
+			block(p.Name + ", which has been upgraded but is not ready")
 			ahead++
 		}
 	}
@@ -85,24 +84,24 @@ func AgentTurn(self AgentPeer, pinned string, others []AgentPeer) (step AgentSte
 		return agentWait, blocking, ahead
 	}
 	if !self.Ready {
-		return agentWait, "this server, which is not ready", 0
+		return agentWait, "this server to become ready", 0
 	}
 	return AgentFirst, "", 0
 }
 
-// AgentReply turns the result of agentTurn into a reply.
+// AgentReply converts the result of AgentTurn into a reply.
 func AgentReply(step AgentStep, why string, ahead int) agent.TurnReply {
 	if step == agentWait {
-		why = "waits for " + why
+		why = "waiting for " + why
 	}
 	return agent.TurnReply{Granted: step == AgentFirst, Yield: step != AgentFirst, Halted: step == agentHold, Why: why, Ahead: ahead}
 }
 
-// agentQueue applies agentTurn to a survey. Workers that cannot take their turn are skipped, unless
-// too many are not ready: the new agent may be the cause.
+// agentQueue applies AgentTurn to a survey. Workers that cannot take their turn are skipped, unless too
+// many are not ready: the new agent may be the cause.
 func agentQueue(self Server, pinned string, servers []Server) agent.TurnReply {
 	peerOf := func(s Server) AgentPeer {
-		// One slow answer says little about a server whose claims are in the ledger.
+		// One slow response is not significant for a server whose claims are in the ledger.
 		answers := !s.Unreachable || s.Upkeep.Coordinated && s.For < YieldAfter
 		p := AgentPeer{Inst: s.Inst, Name: s.Name, Role: member.Worker, Answers: answers, Silent: s.For, Ready: s.Ready, Agent: s.Agent}
 		if s.ControlPlane {
@@ -128,7 +127,7 @@ func agentQueue(self Server, pinned string, servers []Server) agent.TurnReply {
 		others = append(others, notReady...)
 	}
 	own := peerOf(self)
-	own.Ready, own.Agent = true, member.AgentStatus{} // it asks only if it is ready and needs the agent
+	own.Ready, own.Agent = true, member.AgentStatus{} // a server asks only if it is ready and needs the agent
 	return AgentReply(AgentTurn(own, pinned, others))
 }
 
@@ -143,25 +142,26 @@ func agentOrder(a, b AgentPeer) int {
 	return cmp.Or(last(a)-last(b), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Inst, b.Inst))
 }
 
-// LastSeen says when servers answered last, or were missed first, by instance.
+// LastSeen records, by instance, when each server last responded or was first found unreachable.
 type LastSeen map[string]time.Time
 
-func (r LastSeen) note(s member.Status, now time.Time) {
-	if _, known := r[s.Inst]; !s.Time.IsZero() || !known {
-		r[s.Inst] = now
+func (l LastSeen) note(s member.Status, now time.Time) {
+	if _, known := l[s.Inst]; !s.Time.IsZero() || !known {
+		l[s.Inst] = now
 	}
 }
 
-// Others are the other servers as they answer now. runs says which program each has.
-func (r LastSeen) Others(servers []member.Status, self string, now time.Time, runs func(member.Status) member.AgentStatus) []AgentPeer {
+// Others converts the statuses of all servers except self. runs returns the version that a server is
+// running.
+func (l LastSeen) Others(servers []member.Status, self string, now time.Time, runs func(member.Status) member.AgentStatus) []AgentPeer {
 	var out []AgentPeer
 	for _, s := range servers {
-		if s.Inst == "" || s.Inst == self { // one that never came has no instance
+		if s.Inst == "" || s.Inst == self { // a server that never appeared has no instance
 			continue
 		}
-		r.note(s, now)
+		l.note(s, now)
 		out = append(out, AgentPeer{
-			Inst: s.Inst, Name: s.Name, Role: s.Role, Answers: !s.Time.IsZero(), Silent: now.Sub(r[s.Inst]),
+			Inst: s.Inst, Name: s.Name, Role: s.Role, Answers: !s.Time.IsZero(), Silent: now.Sub(l[s.Inst]),
 			Ready: s.Phase == member.Ready, Agent: runs(s),
 		})
 	}

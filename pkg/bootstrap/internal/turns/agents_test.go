@@ -15,7 +15,7 @@ const (
 	newAgent = "new"
 )
 
-// runs is a ready server with an agent.
+// runs returns a ready server that runs the given agent.
 func runs(name, sum string) AgentPeer {
 	role := member.Worker
 	if name[0] == 'c' {
@@ -36,7 +36,7 @@ func TestAgentTurn(t *testing.T) {
 	}
 	trial := func(p *AgentPeer) { p.Agent.State = member.AgentTrial }
 	returned := func(p *AgentPeer) {
-		p.Agent.State, p.Agent.Pinned, p.Agent.Detail = member.AgentReturned, newAgent, "it ended with 1"
+		p.Agent.State, p.Agent.Pinned, p.Agent.Detail = member.AgentReturned, newAgent, "exit status 1"
 	}
 	for _, row := range []struct {
 		name   string
@@ -50,18 +50,18 @@ func TestAgentTurn(t *testing.T) {
 		{"nothing is pinned", runs("cp1", oldAgent), "", nil, agentKeep, "", 0},
 		{"it runs", runs("cp1", newAgent), newAgent, []AgentPeer{runs("w1", oldAgent)}, agentKeep, "", 0},
 		{"alone", runs("cp1", oldAgent), newAgent, nil, AgentFirst, "", 0},
-		{"alone and not ready", runs("cp1", oldAgent).with(unready), newAgent, nil, agentWait, "this server, which is not ready", 0},
-		{"it did not do here", runs("cp1", oldAgent).with(returned), newAgent, nil, agentHold, "it ended with 1", 0},
-		{"another one did not do here", runs("cp1", oldAgent).with(returned), "newer", nil, AgentFirst, "", 0},
-		{"it did not do elsewhere", runs("w1", oldAgent), newAgent, []AgentPeer{runs("w2", oldAgent).with(returned)}, agentHold, "w2 tried it and went back: it ended with 1", 0},
+		{"alone and not ready", runs("cp1", oldAgent).with(unready), newAgent, nil, agentWait, "this server to become ready", 0},
+		{"it was rolled back here", runs("cp1", oldAgent).with(returned), newAgent, nil, agentHold, "exit status 1", 0},
+		{"another one was rolled back here", runs("cp1", oldAgent).with(returned), "newer", nil, AgentFirst, "", 0},
+		{"it was rolled back elsewhere", runs("w1", oldAgent), newAgent, []AgentPeer{runs("w2", oldAgent).with(returned)}, agentHold, "the upgrade was rolled back on w2: exit status 1", 0},
 		{"a worker is before control planes", runs("w1", oldAgent), newAgent, []AgentPeer{runs("cp1", oldAgent)}, AgentFirst, "", 0},
-		{"a control plane is after workers", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("w2", oldAgent), runs("w1", oldAgent), runs("cp2", oldAgent)}, agentWait, "w1, which is upgraded before this server", 2},
+		{"a control plane is after workers", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("w2", oldAgent), runs("w1", oldAgent), runs("cp2", oldAgent)}, agentWait, "w1, which must be upgraded first", 2},
 		{"the one before runs it", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", newAgent), runs("cp3", oldAgent)}, AgentFirst, "", 0},
-		{"the one before runs it, on trial", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", newAgent).with(trial)}, agentWait, "cp1, which is trying it", 1},
-		{"the one before runs it and is not ready", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", newAgent).with(unready)}, agentWait, "cp1, which runs it but is not ready", 1},
-		{"one after it is on trial", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("cp3", newAgent).with(trial)}, agentWait, "cp3, which is trying it", 1},
-		{"the one before is silent", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", oldAgent).with(silent(time.Minute))}, agentWait, "cp1, which does not answer and is skipped after 10m0s", 1},
-		{"the one before is silent for long", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", oldAgent).with(silent(agentSilence))}, AgentFirst, "", 0},
+		{"the one before runs it, in its trial period", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", newAgent).with(trial)}, agentWait, "cp1, whose new agent is in its trial period", 1},
+		{"the one before runs it and is not ready", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", newAgent).with(unready)}, agentWait, "cp1, which has been upgraded but is not ready", 1},
+		{"one after it is in its trial period", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("cp3", newAgent).with(trial)}, agentWait, "cp3, whose new agent is in its trial period", 1},
+		{"the one before is silent", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", oldAgent).with(silent(time.Minute))}, agentWait, "cp1, which is unreachable and will be skipped after 10m0s", 1},
+		{"the one before is silent for long", runs("cp2", oldAgent), newAgent, []AgentPeer{runs("cp1", oldAgent).with(silent(agentSkipAfter))}, AgentFirst, "", 0},
 		{"one after it is silent", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("cp2", oldAgent).with(silent(0))}, AgentFirst, "", 0},
 		{"one after it is not ready", runs("cp1", oldAgent), newAgent, []AgentPeer{runs("cp2", oldAgent).with(unready)}, AgentFirst, "", 0},
 	} {
@@ -72,8 +72,8 @@ func TestAgentTurn(t *testing.T) {
 	}
 }
 
-// TestOneAgentAtATime plays rolls in which servers fall silent, come back and look at
-// each other late, as in a cluster: never are two on trial, and all come to run it.
+// Simulates rollouts in which servers become unreachable, return, and act on stale observations. At most
+// one server is ever in its trial period, and all are eventually upgraded.
 func TestOneAgentAtATime(t *testing.T) {
 	for seed := range uint64(300) {
 		r := newRoll(rand.New(rand.NewPCG(seed, 7)))
@@ -83,13 +83,13 @@ func TestOneAgentAtATime(t *testing.T) {
 			}
 			r.tick()
 			if n := r.trials(); n > 1 {
-				t.Fatalf("seed %d: after %s %d servers are on trial: %v", seed, r.now, n, r.servers)
+				t.Fatalf("seed %d: after %s %d servers are in their trial period: %v", seed, r.now, n, r.servers)
 			}
 		}
 	}
 }
 
-// roll is a cluster whose servers look at the others every few seconds.
+// roll is a simulated cluster whose servers poll each other every few seconds.
 type roll struct {
 	rand    *rand.Rand
 	now     time.Duration
@@ -99,7 +99,7 @@ type roll struct {
 type rolling struct {
 	AgentPeer
 	off        bool
-	next       time.Duration // when it looks again
+	next       time.Duration // time of the next poll
 	decided    AgentStep
 	claimed    time.Duration
 	trialEnds  time.Duration
@@ -140,8 +140,8 @@ func (w *roll) trials() (n int) {
 	return n
 }
 
-// tick is one second in which one server may fall silent or come back, not in the
-// middle of a trial, and best just when another begins.
+// tick advances by one second, in which one server may go down or come back. That never happens during its
+// trial period, and is most likely just as another server begins.
 func (w *roll) tick() {
 	w.now += time.Second
 	if s := w.servers[w.rand.IntN(len(w.servers))]; (w.rand.IntN(300) == 0 && !s.off || s.off && w.rand.IntN(400) == 0 || s.off && w.begins() && w.rand.IntN(4) == 0) && s.Agent.State != member.AgentTrial {
@@ -155,9 +155,9 @@ func (w *roll) tick() {
 		case s.Agent.State == member.AgentTrial && w.now >= s.trialEnds:
 			s.Agent.State = ""
 		case s.Agent.State != member.AgentTrial && w.now >= s.next:
-			// What it decides it does a few seconds after it looked: answers take time.
+			// A server acts a few seconds after it polled, because responses take time.
 			w.act(s, s.decided)
-			s.decided = w.look(s)
+			s.decided = w.poll(s)
 			s.next = w.now + time.Duration(1+w.rand.IntN(5))*time.Second
 		}
 	}
@@ -167,7 +167,7 @@ func (w *roll) begins() bool {
 	return slices.ContainsFunc(w.servers, func(s *rolling) bool { return s.decided == AgentFirst && !s.off })
 }
 
-func (w *roll) look(s *rolling) AgentStep {
+func (w *roll) poll(s *rolling) AgentStep {
 	var others []AgentPeer
 	for _, p := range w.servers {
 		if p == s {

@@ -14,7 +14,8 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// LedgerName is the ledger: a ConfigMap in kube-system that lists the servers that have a turn.
+// LedgerName is the name of the ledger, a ConfigMap in kube-system that lists the servers that hold a
+// turn.
 const LedgerName = "muster-turns"
 
 // ledgerStore reads and writes ConfigMaps, as Authority does.
@@ -27,12 +28,12 @@ type ledgerStore interface {
 // linearly with the cluster. Every control plane has one, and the ledger's resource version keeps
 // them from granting more than they should.
 type coordinator struct {
-	run   *session.Session
-	store ledgerStore // nil: there is no ledger
+	session *session.Session
+	store   ledgerStore // nil if there is no ledger
 
-	size atomic.Int64 // of the last survey
+	size atomic.Int64 // number of servers in the last survey
 
-	lock     chan struct{} // a mutex that a caller can give up on
+	lock     chan struct{} // a mutex whose acquisition can be cancelled
 	servers  []Server
 	index    map[string]int // into servers, by instance
 	workers  int
@@ -42,7 +43,7 @@ type coordinator struct {
 }
 
 func newCoordinator(s *session.Session, store ledgerStore) *coordinator {
-	return &coordinator{run: s, store: store, lock: make(chan struct{}, 1)}
+	return &coordinator{session: s, store: store, lock: make(chan struct{}, 1)}
 }
 
 func (c *coordinator) acquire(ctx context.Context) (release func(), err error) {
@@ -54,15 +55,15 @@ func (c *coordinator) acquire(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// interval is the least time between two surveys. It keeps them below 100 calls a second.
+// interval returns the minimum time between two surveys, which keeps them below 100 calls a second.
 func (c *coordinator) interval() time.Duration {
 	return time.Second + time.Duration(len(c.servers))*10*time.Millisecond
 }
 
-// answer decides a member's request, and enters a claim that it grants into the ledger.
+// answer decides a member's request, and records a granted claim in the ledger.
 func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnRequest) (v agent.TurnReply, err error) {
 	if !slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskAgent, member.TaskDefrag}, r.Task) {
-		return v, fmt.Errorf("%w: the task %q is not known here", agent.ErrRefused, session.Sanitise(string(r.Task), 40))
+		return v, fmt.Errorf("%w: unknown task %q", agent.ErrRefused, session.Sanitise(string(r.Task), 40))
 	}
 	r.Target = session.Sanitise(r.Target, 64)
 	claimedAt := time.Now().Add(-max(r.ClaimedFor, 0))
@@ -83,7 +84,7 @@ func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnReque
 	at, known := c.index[inst]
 	switch {
 	case !known:
-		return agent.TurnReply{Why: "the directory does not list this server yet"}, nil
+		return agent.TurnReply{Why: "this server is not listed in the directory yet"}, nil
 	case r.Claimed && !c.surveyed.After(claimedAt):
 		return agent.TurnReply{Why: "checking that no other server has claimed the turn"}, nil
 	}
@@ -91,7 +92,7 @@ func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnReque
 	if v = c.decide(*self, r); !v.Granted || !r.Claimed || c.store == nil || self.Hold.Task == r.Task {
 		return v, nil
 	}
-	written, err := c.write(ctx, map[string]*Hold{inst: {Node: self.Name, Task: r.Task, Since: c.run.Now().UTC()}})
+	written, err := c.write(ctx, map[string]*Hold{inst: {Node: self.Name, Task: r.Task, Since: c.session.Now().UTC()}})
 	if err == nil && !written {
 		return agent.TurnReply{Why: "another control plane has just granted a turn"}, c.read(ctx)
 	}
@@ -105,7 +106,7 @@ func (c *coordinator) decide(self Server, r agent.TurnRequest) (v agent.TurnRepl
 	if r.Task != member.TaskAgent || v.Granted {
 		v = Decide(Request{
 			Self: self, Task: r.Task, Ordered: r.Target, Claimed: r.Claimed,
-			MaxUnavailable: c.run.Cluster.Spec.Upkeep.WorkersAtOnce(c.workers), NoLedger: c.store == nil,
+			MaxUnavailable: c.session.Cluster.Spec.Upkeep.WorkersAtOnce(c.workers), NoLedger: c.store == nil,
 		}, c.servers)
 	}
 	if v.Halted { // nothing changes until an operator acts
@@ -114,8 +115,8 @@ func (c *coordinator) decide(self Server, r agent.TurnRequest) (v agent.TurnRepl
 	return v
 }
 
-// survey asks all members, and removes the turns that are over from the ledger. It reads the
-// ledger first, so that every entry is older than the answer that ends it.
+// survey queries all members, and removes finished turns from the ledger. It reads the ledger first, so
+// that every entry is older than the response that ends it.
 func (c *coordinator) survey(ctx context.Context) error {
 	// A caller that gives up must not make all servers look unreachable to the next one.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 15*time.Second)
@@ -124,7 +125,7 @@ func (c *coordinator) survey(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
 		return err
 	}
-	all, err := c.run.MemberStatuses(ctx)
+	all, err := c.session.MemberStatuses(ctx)
 	if err != nil {
 		return err
 	}
@@ -200,7 +201,7 @@ func (c *coordinator) write(ctx context.Context, changes map[string]*Hold) (writ
 	return true, nil
 }
 
-// attach gives each server its entry of the ledger. One that cannot be read still counts as a turn.
+// attach sets each server's ledger entry. An entry that cannot be parsed still counts as a turn.
 func (c *coordinator) attach() {
 	for i := range c.servers {
 		s := &c.servers[i]
@@ -211,8 +212,8 @@ func (c *coordinator) attach() {
 	}
 }
 
-// tidy removes the last turns of a round from the ledger, when no server asks any more. Otherwise a
-// server that fails weeks later would seem to have failed in its turn.
+// tidy removes the last turns of a rollout from the ledger once requests have stopped. Otherwise a server
+// that fails weeks later would appear to have failed during its turn.
 func (c *coordinator) tidy(ctx context.Context) error {
 	for session.Sleep(ctx, time.Minute) == nil {
 		release, err := c.acquire(ctx)
@@ -227,7 +228,7 @@ func (c *coordinator) tidy(ctx context.Context) error {
 			cancel()
 		}
 		if release(); err != nil {
-			c.run.Log.Debug("removing finished turns", "error", err)
+			c.session.Log.Debug("cannot remove finished turns from the ledger", "error", err)
 		}
 	}
 	return nil

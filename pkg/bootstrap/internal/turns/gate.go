@@ -11,72 +11,73 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 )
 
-// Gate is what every disruptive step has to pass: upgrades of Kubernetes and of the agent, reboots,
-// CA renewals and defragmentation.
+// Gate admits disruptive steps: Kubernetes and agent upgrades, reboots, CA renewals and defragmentation.
 type Gate struct {
-	run    *session.Session
-	planes *Service
-	etcd   etcdLister
-	disk   seam.DiskSpace
-	// fallback decides here while the control planes run 6396cf5 or earlier, which coordinate no turns.
+	session *session.Session
+	service *Service
+	etcd    etcdLister
+	disk    seam.DiskSpace
+	// fallback decides locally while the control planes run 6396cf5 or earlier, which do not coordinate
+	// turns.
 	fallback *coordinator
 }
 
 // SpaceFunc returns where a step writes, and how much.
 type SpaceFunc func(context.Context) (path string, bytes int64)
 
-// Admit says whether this server may go ahead. unsafe says that the obstacle is on this server.
+// Admit decides whether this server may proceed. unsafe is true if the obstacle is on this server.
 func (g *Gate) Admit(ctx context.Context, r agent.TurnRequest, space SpaceFunc) (v agent.TurnReply, unsafe bool) {
-	spec := g.run.Cluster.Spec
-	if why := Closed(spec.Upkeep, g.run.Now()); why != "" {
+	spec := g.session.Cluster.Spec
+	if why := Closed(spec.Upkeep, g.session.Now()); why != "" {
 		return agent.TurnReply{Why: why, Yield: true}, false
 	}
-	facts := Safety{Spec: spec, Self: g.run.Self.Node.Private}
+	facts := Safety{Spec: spec, Self: g.session.Self.Node.Private}
 	if g.disk != nil {
 		facts.Disk = g.disk.CheckSpace(space(ctx))
 	}
 	if facts.Disk == nil {
-		if v = g.ask(ctx, r); !v.Granted {
+		if v = g.requestTurn(ctx, r); !v.Granted {
 			return v, false
 		}
 	}
-	if g.run.IsControlPlane() {
+	if g.session.IsControlPlane() {
 		var err error
 		if facts.Etcd, err = g.etcd.EtcdMembers(ctx); err != nil {
-			return agent.TurnReply{Why: "checking the quorum of etcd: " + err.Error()}, false
+			return agent.TurnReply{Why: "cannot check etcd quorum: " + err.Error()}, false
 		}
 	}
-	facts.Now = g.run.Now()
+	facts.Now = g.session.Now()
 	if why := facts.Why(); why != "" {
 		return agent.TurnReply{Why: why, Yield: true}, true
 	}
 	return v, false
 }
 
-// ask asks a control plane for the turn.
-func (g *Gate) ask(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
-	reply, err := g.planes.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepTurn, Turn: r})
+// requestTurn requests the turn from a control plane.
+func (g *Gate) requestTurn(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
+	reply, err := g.service.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepTurn, Turn: r})
 	v := reply.Turn
 	if errors.Is(err, agent.ErrRefused) || errors.Is(err, agent.ErrNoSuchCall) {
-		v, err = g.fallback.answer(ctx, g.run.Self.Inst, r)
+		v, err = g.fallback.answer(ctx, g.session.Self.Inst, r)
 	}
 	if err != nil {
-		return agent.TurnReply{Why: "asking a control plane for the turn: " + err.Error()}
+		return agent.TurnReply{Why: "cannot request the upkeep turn from a control plane: " + err.Error()}
 	}
 	if !v.Granted {
-		v.Why = cmp.Or(session.Sanitise(v.Why, 1000), "the control plane gave no reason")
+		v.Why = cmp.Or(session.Sanitise(v.Why, 1000), "the control plane refused the upkeep turn without a reason")
 	}
 	return v
 }
 
-// How often a server asks for its turn.
+// Intervals at which a server polls for its turn.
 const (
-	ClaimedPoll = 3 * time.Second // it has claimed the turn
-	waitingPoll = 5 * time.Second // it is next in line
+	ClaimedPoll = 3 * time.Second // the server has claimed the turn
+	waitingPoll = 5 * time.Second // the server is next in line
 	longestPoll = 5 * time.Minute
 )
 
-// RetryDelay is how long a server waits after a refusal. One that is far from its turn asks seldom.
+// RetryDelay returns how long a server waits after a refusal. Servers further back in the queue poll less
+// often.
 func RetryDelay(v agent.TurnReply, claimed bool) time.Duration {
 	if claimed {
 		return ClaimedPoll

@@ -10,16 +10,16 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Deps are what granting and requesting turns needs.
+// Deps are the dependencies for granting and requesting turns.
 type Deps struct {
 	Kubernetes upkeepAPI
 	Etcd       etcdLister
 	Manifests  manifestEdits
 	Ledger     ledgerStore
-	Disk       seam.DiskSpace // nil is never full
+	Disk       seam.DiskSpace // nil disables disk space checks
 }
 
-// upkeepAPI is what a control plane does in Kubernetes for a server in its turn.
+// upkeepAPI holds the Kubernetes operations that a control plane performs for a server during its turn.
 type upkeepAPI interface {
 	drain.PodEvictor
 	CA() ([]byte, error)
@@ -38,12 +38,15 @@ type manifestEdits interface {
 
 // Components are the two sides of a turn.
 type Components struct {
+	// Service grants turns and runs upkeep steps on control planes, and is the client for them on every
+	// server.
 	Service *Service
-	Gate    *Gate
+	// Gate checks the preconditions of a disruptive step on this server and requests its turn.
+	Gate *Gate
 }
 
 // New wires both sides.
 func New(s *session.Session, d Deps) Components {
-	server := &Service{Session: s, kubernetes: d.Kubernetes, upgrades: d.Manifests, turns: newCoordinator(s, d.Ledger)}
-	return Components{Service: server, Gate: &Gate{run: s, planes: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil)}}
+	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, coordinator: newCoordinator(s, d.Ledger)}
+	return Components{Service: server, Gate: &Gate{session: s, service: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil)}}
 }

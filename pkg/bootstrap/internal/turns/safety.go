@@ -9,7 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Safety is what a server knows just before a disruptive step.
+// Safety holds the facts that a server checks just before a disruptive step.
 type Safety struct {
 	Spec cluster.Spec
 	Now  time.Time
@@ -18,7 +18,7 @@ type Safety struct {
 	Disk error             // why the step does not fit on the disk
 }
 
-// Why says why the step must not begin, "" if it may.
+// Why returns the reason why the step must not begin, or "" if it may.
 func (s Safety) Why() string {
 	if why := Closed(s.Spec.Upkeep, s.Now); why != "" {
 		return why
@@ -32,8 +32,8 @@ func (s Safety) Why() string {
 	return ""
 }
 
-// quorum requires that etcd keeps its majority without this server. A cluster that was given one
-// control plane has accepted the outage.
+// quorum requires that etcd keeps its quorum without this server. A cluster that is configured with one
+// control plane accepts the outage.
 func (s Safety) quorum() string {
 	voters, others := 0, 0
 	for _, m := range s.Etcd {
@@ -48,21 +48,21 @@ func (s Safety) quorum() string {
 	if s.Etcd == nil || others >= majority || voters == 1 && s.Spec.Servers.ControlPlanes == 1 {
 		return ""
 	}
-	return fmt.Sprintf("etcd would lose its quorum without this server: it needs %d of its %d voters, and %d others are healthy; repair or add a control plane",
+	return fmt.Sprintf("etcd would lose quorum without this server: it needs %d of its %d voters (other healthy voters: %d); repair or add a control plane",
 		majority, voters, others)
 }
 
-// Closed says why the maintenance window is closed at a time, "" if it is open.
+// Closed returns the reason why the maintenance window is closed at the given time, or "" if it is open.
 func Closed(u cluster.Upkeep, now time.Time) string {
 	if u.Paused {
-		return "upkeep is paused: spec.upkeep.paused in the cluster file"
+		return "upkeep is paused by spec.upkeep.paused in the cluster file"
 	}
 	open, next, err := u.Opens(now)
 	switch {
 	case err != nil:
 		return "spec.upkeep.window: " + err.Error()
 	case !open:
-		return "the window opens at " + next.UTC().Format("2006-01-02 15:04 UTC")
+		return "the maintenance window opens at " + next.UTC().Format("2006-01-02 15:04 UTC")
 	}
 	return ""
 }

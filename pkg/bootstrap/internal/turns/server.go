@@ -11,25 +11,26 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Service does in Kubernetes what a server needs for its turn, and may not do itself.
+// Service performs the Kubernetes operations that a server needs for its turn but is not authorised to
+// perform itself.
 type Service struct {
 	*session.Session
-	kubernetes upkeepAPI
-	upgrades   manifestEdits
-	turns      *coordinator
+	kubernetes  upkeepAPI
+	manifests   manifestEdits
+	coordinator *coordinator
 }
 
-// Upkeep does one step, to the caller's own node and no other.
+// Upkeep runs one step, which can affect only the caller's own node.
 func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepRequest) (reply agent.UpkeepReply, err error) {
 	if _, err := s.Directory.Open(); err != nil {
 		return reply, err
 	}
-	if r.Step == agent.UpkeepCA { // public, and asked for often
+	if r.Step == agent.UpkeepCA { // public and frequently requested
 		reply.CA, err = s.kubernetes.CA()
 		return reply, err
 	}
-	if r.Step == agent.UpkeepTurn { // frequent too, and the coordinator knows the members
-		reply.Turn, err = s.turns.answer(ctx, from.Inst, r.Turn)
+	if r.Step == agent.UpkeepTurn { // also frequent, and the coordinator checks membership itself
+		reply.Turn, err = s.coordinator.answer(ctx, from.Inst, r.Turn)
 		return reply, err
 	}
 	row, err := s.Directory.Member(ctx, from)
@@ -51,20 +52,20 @@ func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepR
 	case r.Step == agent.UpkeepProblem:
 		err = s.kubernetes.ReportProblem(ctx, row.Name, session.Sanitise(r.Text, 1000))
 	case r.Step == agent.UpkeepEdits && row.Role == member.ControlPlane:
-		reply.Edits, err = s.upgrades.Edits(ctx)
+		reply.Edits, err = s.manifests.Edits(ctx)
 	default:
-		err = fmt.Errorf("%s may not ask for the step %q of upkeep: %w", row.Name, r.Step, agent.ErrRefused)
+		err = fmt.Errorf("%s is not allowed to request upkeep step %q: %w", row.Name, r.Step, agent.ErrRefused)
 	}
 	return reply, err
 }
 
-// Tidy removes finished turns from the ledger until ctx ends.
-func (s *Service) Tidy(ctx context.Context) error { return s.turns.tidy(ctx) }
+// Tidy removes finished turns from the ledger until ctx is done.
+func (s *Service) Tidy(ctx context.Context) error { return s.coordinator.tidy(ctx) }
 
 // Alone reports whether this control plane was the only member at the last survey.
-func (s *Service) Alone() bool { return s.turns.size.Load() == 1 }
+func (s *Service) Alone() bool { return s.coordinator.size.Load() == 1 }
 
-// Request has a step done for this server.
+// Request runs a step for this server, locally on a control plane and remotely otherwise.
 func (s *Service) Request(ctx context.Context, r agent.UpkeepRequest) (reply agent.UpkeepReply, err error) {
 	if s.IsControlPlane() {
 		return s.Upkeep(ctx, agent.Caller{Inst: s.Self.Inst}, r)
@@ -76,12 +77,13 @@ func (s *Service) Request(ctx context.Context, r agent.UpkeepRequest) (reply age
 	return reply, err
 }
 
-// Report tells people what this server did. What Kubernetes does not take is in the journal only.
+// Report logs what this server did and publishes it in Kubernetes. If publishing fails, the report is only
+// logged.
 func (s *Service) Report(ctx context.Context, t member.Task, text string, failed bool) {
 	s.Log.Info("upkeep", "task", t, "report", text)
 	ctx, cancel := context.WithTimeout(ctx, session.MaxRetryDelay)
 	defer cancel()
 	if _, err := s.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepReport, Task: t, Text: text, Failed: failed}); err != nil {
-		s.Log.Warn("reporting upkeep to Kubernetes", "error", err)
+		s.Log.Warn("cannot report upkeep to Kubernetes", "error", err)
 	}
 }

@@ -1,9 +1,3 @@
-// Package turns decides when a server may be taken out of service for upkeep: whose turn it is
-// (Decide), and whether the step is safe on that server (Safety). It does no I/O.
-//
-// A server claims a turn in its status, and begins only if a survey of all members that started
-// after the claim shows no conflict. Of two servers that claim at once, at least one therefore sees
-// the other. Agents of 6396cf5 follow the same rule, so they take turns beside later ones.
 package turns
 
 import (
@@ -16,16 +10,16 @@ import (
 )
 
 const (
-	// SkipAfter is how long a worker must be unreachable before an upgrade stops waiting for it.
-	// A reboot is shorter.
+	// SkipAfter is how long a worker must be unreachable before an upgrade stops waiting for it. A reboot
+	// takes less time.
 	SkipAfter = 10 * time.Minute
-	// YieldAfter is how long a failure must last before a claimed turn is given back, so that one
-	// slow answer does not undo a drain.
+	// YieldAfter is how long a failure must last before a claimed turn is released, so that one slow
+	// response does not undo a drain.
 	YieldAfter = time.Minute
 )
 
-// Server is a member as the surveys saw it. A server that did not answer the last survey keeps
-// the values of its last answer.
+// Server is a member as observed by the surveys. A server that did not respond to the last survey keeps
+// the values from its last response.
 type Server struct {
 	Inst, Name   string
 	ControlPlane bool
@@ -37,8 +31,8 @@ type Server struct {
 	For          time.Duration // how long it has been in this condition
 }
 
-// Seen returns the server after another survey, which came elapsed after the previous one.
-// A status without a time is that of a server that did not answer.
+// Seen returns the server updated by a survey that ran elapsed after the previous one. A status with a
+// zero Time means that the server did not respond.
 func (s Server) Seen(st member.Status, elapsed time.Duration) Server {
 	was := s
 	s.Inst, s.Name, s.ControlPlane = st.Inst, st.Name, st.Role == member.ControlPlane
@@ -51,7 +45,7 @@ func (s Server) Seen(st member.Status, elapsed time.Duration) Server {
 	return s
 }
 
-// condition is everything that can make a server an obstacle.
+// condition returns everything that can make a server an obstacle, as a comparable value.
 func (s *Server) condition() any {
 	type condition struct {
 		unreachable, ready, fetching, agentWaits bool
@@ -62,7 +56,7 @@ func (s *Server) condition() any {
 
 func (s *Server) agentWaits() bool { return s.Agent.State == member.AgentWaits && !s.Agent.Deferred }
 
-// Hold is an entry in the ledger of turns, which remembers servers that stop answering.
+// Hold is an entry in the ledger, which preserves a turn if its holder becomes unreachable.
 type Hold struct {
 	Node       string      `json:"node"`
 	Task       member.Task `json:"task"`
@@ -81,7 +75,7 @@ func Order(a, b Server) int {
 	return cmp.Compare(a.Name, b.Name)
 }
 
-// Claim is the task for which the server's own status claims a turn, "" if none.
+// Claim returns the task for which the server's own status claims a turn, or "" if there is none.
 func (s *Server) Claim() member.Task {
 	switch {
 	case s.Upkeep.State == member.UpkeepNext, s.Upkeep.State == member.UpkeepRunning:
@@ -92,7 +86,7 @@ func (s *Server) Claim() member.Task {
 	return ""
 }
 
-// turn is the task for which the server has a turn, by its status or by the ledger.
+// turn returns the task for which the server holds a turn, according to its status or the ledger.
 func (s *Server) turn() member.Task {
 	if s.rolledBack() {
 		return s.Claim()
@@ -104,32 +98,36 @@ func (s *Server) rolledBack() bool {
 	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack
 }
 
-// Released says that the server has shown that it no longer has the turn that the ledger lists. An
+// Released reports whether the server has confirmed that it no longer holds the turn in the ledger. An
 // agent that has just started reports no versions, and has not read its turn from disk yet.
 func (s *Server) Released() bool {
 	started := s.Upkeep.Kubelet != "" || s.Hold.Task == member.TaskAgent && s.Agent.SHA256 != ""
 	return !s.Unreachable && started && s.Claim() == "" && s.Upkeep.State != member.UpkeepRolledBack
 }
 
-// Request is a server's question whether it may do a task.
+// Request is a server's request for a turn.
 type Request struct {
 	Self    Server
 	Task    member.Task
-	Ordered string // the version of an upgrade
+	Ordered string // the target version of an upgrade
 	Claimed bool
 	// MaxUnavailable is how many workers may be upgraded or rebooted at once.
 	MaxUnavailable int
-	// NoLedger says that claims are known from the servers' statuses only.
+	// NoLedger is true if claims are known only from the servers' statuses.
 	NoLedger bool
 }
 
-// Tolerated is how many workers may be unavailable, outside their turns, before upkeep stops.
+// Tolerated returns how many workers may be unavailable, outside their turns, before upkeep stops.
 func Tolerated(workers int) int { return max(workers/10, min(3, workers/4)) }
 
-// Decide answers a request. servers are all members in Order, and may include the one that asks.
+// Decide answers a request. servers lists all members, sorted by Order, and may include the requester.
+//
+// A server claims a turn in its status, and begins only if a survey of all members that started after the
+// claim shows no conflict. If two servers claim at the same time, at least one therefore sees the other.
+// Agents of 6396cf5 follow the same rule, so they can take turns alongside later ones.
 func Decide(r Request, servers []Server) agent.TurnReply {
 	if own := r.Self.turn(); r.Task == member.TaskAgent && own != "" && own != r.Task {
-		return agent.TurnReply{Why: fmt.Sprintf("its %s is finished first", own), Yield: true}
+		return agent.TurnReply{Why: fmt.Sprintf("waiting for this server's %s to finish", own), Yield: true}
 	}
 	slots := 1
 	if !r.Self.ControlPlane && !r.NoLedger && (r.Task == member.TaskUpgrade || r.Task == member.TaskReboot) {
@@ -153,7 +151,7 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		}
 		switch task := p.turn(); {
 		case p.rolledBack() && r.Task != member.TaskAgent: // a newer agent may be the remedy
-			return agent.TurnReply{Why: p.Name + " rolled an upgrade back, so no other server begins; see its line in bootstrap status", Yield: true, Halted: true}
+			return agent.TurnReply{Why: p.Name + " rolled back an upgrade, so upkeep is halted on all other servers (see bootstrap status)", Yield: true, Halted: true}
 		case p.Unreachable && p.For >= SkipAfter && !p.ControlPlane && (r.Task == member.TaskAgent || r.Task == member.TaskDefrag):
 			continue // these tasks move no pods, so a lost worker does not matter to them
 		case task != "":
@@ -161,7 +159,7 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 			if p.ControlPlane || task != r.Task {
 				takes = slots
 			}
-			// Only a later server that answers and has not begun will yield.
+			// Only a later server that is reachable and has not begun will yield.
 			if busy.add(p, takes); before || p.Unreachable || p.Upkeep.State == member.UpkeepRunning {
 				taken += takes
 			}
@@ -183,15 +181,15 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 	v.Yield = taken+queued.count >= slots || blocked.lasting > 0 || unavailable.lasting > Tolerated(workers)
 	switch {
 	case busy.count >= slots:
-		v.Why = holding(busy)
+		v.Why = describeHolders(busy)
 	case blocked.count > 0:
-		v.Why = r.hindrance(blocked.first)
+		v.Why = r.describeObstacle(blocked.first)
 	case tooMany && unavailable.count == 1:
-		v.Why = r.hindrance(unavailable.first)
+		v.Why = r.describeObstacle(unavailable.first)
 	case tooMany:
-		v.Why = fmt.Sprintf("%d of %d workers are unavailable, and upkeep tolerates %d: %s", unavailable.count, workers, Tolerated(workers), r.hindrance(unavailable.first))
+		v.Why = fmt.Sprintf("%d of %d workers are unavailable (upkeep tolerates %d): %s", unavailable.count, workers, Tolerated(workers), r.describeObstacle(unavailable.first))
 	case busy.count+queued.count >= slots:
-		v.Why = queued.first.Name + " comes first"
+		v.Why = "waiting for " + queued.first.Name + ", which is ahead in the queue"
 	default:
 		v.Granted = true
 	}
@@ -205,7 +203,7 @@ type tally struct {
 }
 
 func (t *tally) add(p *Server, weight int) {
-	// An unreachable server is the one that an operator has to look at.
+	// Prefer an unreachable server, because it needs an operator's attention.
 	if t.first == nil || p.Unreachable && p.For >= SkipAfter && !t.first.Unreachable {
 		t.first = p
 	}
@@ -230,13 +228,13 @@ func (r Request) precedes(p *Server, slots int) int {
 	return 1
 }
 
-// obstacle is what a server without a turn means for a request.
+// obstacle classifies how a server without a turn affects a request.
 type obstacle int
 
 const (
 	none    obstacle = iota
-	ignored          // it is skipped
-	counts           // it is skipped, unless more than Tolerated are
+	ignored          // the server is skipped
+	counts           // the server is skipped, unless the count exceeds Tolerated
 	blocks
 )
 
@@ -265,32 +263,32 @@ func (r Request) obstacle(p *Server) obstacle {
 	return blocks
 }
 
-// hindrance says why a server is an obstacle.
-func (r Request) hindrance(p *Server) string {
+// describeObstacle explains why a server is an obstacle.
+func (r Request) describeObstacle(p *Server) string {
 	switch {
 	case p.Unreachable && !p.ControlPlane && r.Task == member.TaskUpgrade:
-		return fmt.Sprintf("%s does not answer, and is skipped after %s", p.Name, SkipAfter)
+		return fmt.Sprintf("%s is unreachable and will be skipped after %s", p.Name, SkipAfter)
 	case p.Unreachable:
-		return fmt.Sprintf("%s does not answer; power it on, or remove it with bootstrap replace %[1]s", p.Name)
+		return fmt.Sprintf("%s is unreachable; power it on, or remove it with bootstrap replace %[1]s", p.Name)
 	case !p.Ready:
 		return p.Name + " is not ready"
 	case p.agentWaits():
-		return "the agent of " + p.Name + " is upgraded first"
+		return "waiting for the agent upgrade on " + p.Name
 	case p.Upkeep.Kubelet == "":
-		return "the agent of " + p.Name + " takes no part in upkeep yet; if it is of an earlier release, pin a newer one"
+		return "the agent on " + p.Name + " is not participating in upkeep yet; if it is from an earlier release, pin a newer agent"
 	}
-	return fmt.Sprintf("%s has not fetched %s yet", p.Name, r.Ordered)
+	return fmt.Sprintf("%s has not downloaded %s yet", p.Name, r.Ordered)
 }
 
-// holding names the servers that have the turn.
-func holding(busy tally) string {
+// describeHolders names the servers that hold the turn.
+func describeHolders(busy tally) string {
 	p := busy.first
 	task := p.turn()
 	switch {
 	case p.Unreachable && p.For >= YieldAfter:
-		return fmt.Sprintf("%s had the turn, and has not answered for %s; if it does not come back, look at its console", p.Name, p.For.Round(time.Second))
+		return fmt.Sprintf("%s holds the upkeep turn but has been unreachable for %s; if it does not come back, check its console", p.Name, p.For.Round(time.Second))
 	case busy.servers > 1:
-		return fmt.Sprintf("%s has the turn, for its %s, with %d more servers", p.Name, task, busy.servers-1)
+		return fmt.Sprintf("waiting for %s and %d more (%s in progress)", p.Name, busy.servers-1, task)
 	}
-	return fmt.Sprintf("%s has the turn, for its %s", p.Name, task)
+	return fmt.Sprintf("waiting for %s (%s in progress)", p.Name, task)
 }

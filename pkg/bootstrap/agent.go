@@ -20,11 +20,11 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Machine is everything the flow uses of the server it runs on.
+// Machine holds the adapters through which the agent uses the server that it runs on.
 type Machine struct {
 	Cluster cluster.Cluster
 	Log     *slog.Logger
-	Notify  func(status string) // systemd's STATUS=
+	Notify  func(status string) // sets systemd's STATUS=
 	Now     func() time.Time
 
 	Metadata   Metadata
@@ -39,10 +39,10 @@ type Machine struct {
 	Speaker    Speaker
 	Health     Health
 	Clock      Clock
-	Outward    Outward // nil tells nobody
-	Program    Program // nil is never exchanged
+	Outward    Outward // nil disables progress notifications
+	Program    Program // nil disables agent upgrades
 	Assigner   Assigner
-	// Certificates are renewed by nobody where it is nil.
+	// Certificates may be nil, which disables certificate renewal.
 	Certificates Certificates
 	Encryption   Encryption
 	Revisions    Revisions
@@ -50,9 +50,9 @@ type Machine struct {
 	TPM          TPM
 	Doctor       Doctor
 
-	// Settle finds out which hardware this is and which instance, from the state
-	// on disk; Connect opens what needs to know.
-	Settle  func(d device.Device) (Settled, error)
+	// Settle determines the hardware ID and the instance from the state on disk.
+	Settle func(d device.Device) (Settled, error)
+	// Connect opens the connections to peers, which require that identity.
 	Connect func(ctx context.Context, self Self, server *Server) (Fabric, error)
 }
 
@@ -75,7 +75,7 @@ type Agent struct {
 // New wires the features together for one run.
 func New(m Machine) *Agent {
 	if m.Outward == nil {
-		m.Outward = silent{}
+		m.Outward = noopOutward{}
 	}
 	k, host := m.Kubernetes, m.Upkeep
 	s := session.New(session.Deps{
@@ -120,9 +120,9 @@ func New(m Machine) *Agent {
 	return a
 }
 
-// silent tells nobody.
-type silent struct{}
+// noopOutward discards progress notifications.
+type noopOutward struct{}
 
-func (silent) Tell(member.Notice)        {}
-func (silent) Aim(string)                {}
-func (silent) Run(context.Context) error { return nil }
+func (noopOutward) Tell(member.Notice)        {}
+func (noopOutward) Aim(string)                {}
+func (noopOutward) Run(context.Context) error { return nil }

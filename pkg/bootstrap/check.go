@@ -9,80 +9,80 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-// Traces are what the units' checks find on this server: the durable state of
-// the election and what lies in /etc/kubernetes.
+// Traces is the input of the units' checks: the persisted election state and the contents of
+// /etc/kubernetes.
 type Traces struct {
-	State  *election.State // nil: none, or damaged
-	SpecID string          // of the cluster file
-	CAHash string          // of /etc/kubernetes/pki/ca.crt, "" where there is none
-	// StandsEpoch is the epoch whose GO enough electors confirmed in this boot;
-	// Stands says whether there is one.
+	State  *election.State // nil if missing or corrupt
+	SpecID string          // from the cluster file
+	CAHash string          // hash of /etc/kubernetes/pki/ca.crt, or "" if it is missing
+	// StandsEpoch is the epoch whose GO enough electors have confirmed since this boot. It is valid only
+	// if Stands is true.
 	StandsEpoch uint64
 	Stands      bool
 	AdminConf   bool // /etc/kubernetes/admin.conf exists
-	InitStarted bool // the journal says that this server began kubeadm init
-	// Buried is the mark that this disk carries another server's node, a sentence; ""
-	// when there is none.
+	InitStarted bool // the journal records that this server started kubeadm init
+	// Buried is the message in the marker for a disk that contains another server's node, or "" if there
+	// is no marker.
 	Buried string
-	// Cards are the network cards here, where that is known.
+	// Cards lists the MAC addresses of this server's network cards, if known.
 	Cards []string
-	// WasSealed says that the journal knows this server's cluster as sealed.
+	// WasSealed is true if the journal records that this server's cluster was sealed.
 	WasSealed bool
-	// EtcdLost says that this control plane has lost the data of its etcd.
+	// EtcdLost is true if this control plane has lost its etcd data.
 	EtcdLost bool
-	// Stopped says that its etcd is stopped for an order to restore, RestoredBy who has restored
-	// etcd since this server's data was written.
-	Stopped    bool
+	// Stopped is true if etcd is stopped for a pending restore.
+	Stopped bool
+	// RestoredBy names the server that has restored etcd since this server's data was written.
 	RestoredBy string
-	// OtherCA says that the endpoint answers TLS with a certificate of another CA.
+	// OtherCA is true if the endpoint presents a TLS certificate from another CA.
 	OtherCA  bool
 	Endpoint string
 }
 
-// CheckInit is the last fence before kubeadm init (docs/fence.md): an error says
-// why it may not run here. It runs in kubeadm-init.service, so that a person who
-// starts that unit by hand on the wrong server is stopped too.
+// CheckInit returns an error if kubeadm init must not run on this server. It is the last check of the
+// fence (docs/fence.md). It runs in kubeadm-init.service, so it also stops an operator who starts that
+// unit manually on the wrong server.
 func CheckInit(t Traces) error {
-	if err := t.elsewhere(); err != nil {
+	if err := t.checkHardware(); err != nil {
 		return err
 	}
 	switch s := t.State; {
 	case s == nil:
-		return errors.New("this server has no state of the election, so it was not chosen to run kubeadm init: " +
-			"muster.service runs it on the one server that was; bootstrap status shows which")
+		return errors.New("no election state found, so this server was not elected to run kubeadm init: " +
+			"muster.service runs it on the elected server (see bootstrap status)")
 	case s.SpecID != t.SpecID:
-		return fmt.Errorf("the state on this disk belongs to cluster %s, the cluster file to %s: kubeadm init must not run here; run bootstrap reset --yes and reboot", s.SpecID, t.SpecID)
+		return fmt.Errorf("the state on this disk belongs to cluster %s, but the cluster file is for cluster %s: refusing to run kubeadm init; run bootstrap reset --yes and reboot", s.SpecID, t.SpecID)
 	case s.IsSealed():
-		return fmt.Errorf("the cluster is formed (sealed in epoch %d): a second kubeadm init would create a second cluster; this server joins it", s.Sealed.Epoch)
+		return fmt.Errorf("the cluster has already formed (sealed in epoch %d): running kubeadm init again would create a second cluster; this server will join the existing one", s.Sealed.Epoch)
 	case s.Superseded():
-		return superseded(*s)
+		return supersededError(*s)
 	case !s.HoldsGo():
-		return notChosen(*s)
+		return notElectedError(*s)
 	}
 	leader, epoch, _ := t.State.Leader()
 	switch {
 	case !t.Stands || t.StandsEpoch != epoch:
-		return fmt.Errorf("GO of epoch %d was not confirmed by enough servers since this boot: "+
-			"it may have been superseded; muster.service asks them, bootstrap status shows who is missing", epoch)
+		return fmt.Errorf("GO for epoch %d has not been confirmed by enough servers since boot: "+
+			"it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)", epoch)
 	case t.CAHash == "":
-		return errors.New("/etc/kubernetes/pki/ca.crt is missing: kubeadm would make a CA that the decree does not pin, and joiners would refuse this control plane; " +
-			"muster.service installs the right one and starts this unit: systemctl restart muster")
+		return errors.New("/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
+			"run systemctl restart muster to install the correct CA and start this unit")
 	case t.CAHash != leader.CAHash:
-		return fmt.Errorf("the CA in /etc/kubernetes/pki has the hash %s, the decree pins %s: joiners would refuse this control plane; "+
-			"remove /etc/kubernetes/pki, and muster.service installs the right one", t.CAHash, leader.CAHash)
+		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the decree pins %s: joining servers would reject this control plane; "+
+			"remove /etc/kubernetes/pki, and muster.service will install the correct CA", t.CAHash, leader.CAHash)
 	case t.AdminConf && !t.InitStarted:
-		return errors.New("/etc/kubernetes/admin.conf is here, but the journal knows of no kubeadm init by muster: " +
-			"something else created a cluster on this server; run kubeadm reset, or keep that cluster and boot this server without muster's user-data")
+		return errors.New("/etc/kubernetes/admin.conf exists, but muster has no record of running kubeadm init: " +
+			"another tool created a cluster on this server; run kubeadm reset, or keep that cluster and boot this server without muster's user-data")
 	case t.OtherCA:
-		return fmt.Errorf("the endpoint %s answers with the certificate of another CA: another cluster uses this "+
-			"address; find it first (openssl s_client -connect %s)", t.Endpoint, t.Endpoint)
+		return fmt.Errorf("the endpoint %s presents a certificate from a different CA: another cluster is using this "+
+			"address; identify that cluster first (openssl s_client -connect %s)", t.Endpoint, t.Endpoint)
 	}
 	return nil
 }
 
-// elsewhere says that the node on this disk is another server's: as the agent marked
-// it, or, before the agent knows who this server is, by its network cards.
-func (t Traces) elsewhere() error {
+// checkHardware returns an error if the node on this disk belongs to another server. It uses the agent's
+// marker, or compares the network cards if the agent has not identified this server yet.
+func (t Traces) checkHardware() error {
 	if t.Buried != "" {
 		return errors.New(t.Buried)
 	}
@@ -91,95 +91,95 @@ func (t Traces) elsewhere() error {
 	}
 	was := t.State.Hardware
 	if is := (election.Hardware{HW: was.HW, MACs: t.Cards}); !was.Same(is) {
-		return fmt.Errorf("this disk carries the node of a server with the network cards %s; here are %s: it was cloned or moved, or all cards were replaced; "+
-			"kubelet, kubeadm and BGP speaker do not start; run bootstrap reset --yes and reboot, and this server joins as a new one", strings.Join(was.MACs, " "), strings.Join(t.Cards, " "))
+		return fmt.Errorf("this disk contains a node from a server with network cards %s, but this server has %s: the disk was cloned or moved, or all network cards were replaced; "+
+			"the kubelet, kubeadm and the BGP speaker will not start; run bootstrap reset --yes and reboot to join as a new server", strings.Join(was.MACs, " "), strings.Join(t.Cards, " "))
 	}
 	return nil
 }
 
-// BuriedText says why the node on a disk that came from other hardware stays down;
-// traces are what was found of it.
+// BuriedText explains why the node on a disk from other hardware is not started. traces lists what was
+// found of that node.
 func BuriedText(was, is election.Hardware, traces string) string {
-	return fmt.Sprintf("this disk carries the node of hardware %s (network cards %s), and this is hardware %s (%s): it was cloned or moved, or all cards were replaced, or spec.identity.source was changed; "+
-		"kubelet, kubeadm and BGP speaker do not start (found: %s); run bootstrap reset --yes and reboot, and this server joins as a new one",
+	return fmt.Sprintf("this disk contains a node from hardware %s (network cards %s), but this server is hardware %s (%s): the disk was cloned or moved, all network cards were replaced, or spec.identity.source was changed; "+
+		"the kubelet, kubeadm and the BGP speaker will not start (found: %s); run bootstrap reset --yes and reboot to join as a new server",
 		was.HW, strings.Join(was.MACs, " "), is.HW, strings.Join(is.MACs, " "), traces)
 }
 
-func superseded(s election.State) error {
-	text := "this server held GO and was superseded by an operator's order"
+func supersededError(s election.State) error {
+	text := "this server held GO but was superseded by an operator"
 	if leader, epoch, ok := s.Leader(); ok {
-		text += fmt.Sprintf(": %s leads epoch %d now", leader.Name, epoch)
+		text += fmt.Sprintf(": %s is now the leader of epoch %d", leader.Name, epoch)
 	}
-	return errors.New(text + "; the node that it built is no longer valid; run bootstrap reset --yes and reboot")
+	return errors.New(text + "; the node on this server is no longer valid; run bootstrap reset --yes and reboot")
 }
 
-func notChosen(s election.State) error {
+func notElectedError(s election.State) error {
 	leader, epoch, ok := s.Leader()
 	switch {
 	case !ok:
-		return errors.New("no server is chosen yet to run kubeadm init: the servers are still voting; bootstrap status shows what they wait for")
+		return errors.New("no server has been elected to run kubeadm init yet: voting is still in progress (see bootstrap status)")
 	case leader.Inst == s.Inst && s.GoDecided():
-		return fmt.Errorf("this server was chosen in epoch %d, but its own mark of that is not on disk: restart muster.service, which asks the other servers", epoch)
+		return fmt.Errorf("this server was elected in epoch %d, but its GO marker is missing from the disk: restart muster.service to check with the other servers", epoch)
 	case leader.Inst == s.Inst:
-		return fmt.Errorf("this server leads epoch %d but GO is not decided: it needs the votes of enough servers; bootstrap status shows who is missing", epoch)
+		return fmt.Errorf("this server is the leader of epoch %d, but GO is not decided yet: more votes are needed (see bootstrap status for the missing servers)", epoch)
 	case s.GoDecided():
-		return fmt.Errorf("%s (%s) was chosen to run kubeadm init in epoch %d, not this server: here it would make a second cluster", leader.Name, leader.Address, epoch)
+		return fmt.Errorf("%s (%s) was elected to run kubeadm init in epoch %d, not this server: running it on this server would create a second cluster", leader.Name, leader.Address, epoch)
 	}
-	return fmt.Errorf("%s (%s) leads epoch %d, not this server", leader.Name, leader.Address, epoch)
+	return fmt.Errorf("%s (%s) is the leader of epoch %d, not this server", leader.Name, leader.Address, epoch)
 }
 
-// CheckStart says whether kubelet and the announcer may start. In question are a
-// server that holds a GO which is not sealed, since it may have been superseded
-// while it was off and must not rise on its own, one that lost its memory of such a
-// GO, one whose node was made for a decree that was superseded, and one whose disk
-// carries another server's node. The cluster file has
-// no say: one that a later release finds fault with must not keep a formed node
-// down, and another one must not let a superseded node up.
+// CheckStart returns an error if the kubelet and the announcer must not start. That is the case if this
+// server holds an unsealed, unconfirmed GO (it may have been superseded while powered off), if it has lost
+// its record of such a GO, if its node was created for a superseded decree, or if its disk contains
+// another server's node.
+//
+// The cluster file is deliberately ignored. A file that a later release rejects must not keep an existing
+// node down, and a different file must not let a superseded node start.
 func CheckStart(t Traces) error {
-	if err := t.elsewhere(); err != nil {
+	if err := t.checkHardware(); err != nil {
 		return err
 	}
 	s := t.State
 	if s == nil {
-		s = &election.State{} // lost, or never formed by this election
+		s = &election.State{} // the state was lost, or the cluster was not formed by this election
 	}
 	if slices.Contains(s.VoidCAs(), t.CAHash) {
-		return fmt.Errorf("the CA in /etc/kubernetes/pki has the hash %s, which was superseded: the node that was built here is no longer valid, and does not start; "+
-			"bootstrap status says how this server can join the cluster", t.CAHash)
+		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s and was superseded: the node on this server is no longer valid and will not start; "+
+			"see bootstrap status for how to join the cluster", t.CAHash)
 	}
 	if s.IsSealed() {
 		if t.CAHash != "" && t.CAHash != s.Sealed.CAHash {
-			return fmt.Errorf("the CA in /etc/kubernetes/pki has the hash %s, the cluster was sealed with %s: "+
-				"what runs here belongs to another cluster; bootstrap reset --yes and a reboot let this server join", t.CAHash, s.Sealed.CAHash)
+			return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the cluster was sealed with %s: "+
+				"the node on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot", t.CAHash, s.Sealed.CAHash)
 		}
 		return nil
 	}
 	if !s.HoldsGo() {
 		if t.CAHash != "" && t.InitStarted && !t.WasSealed {
-			return errors.New("kubeadm init was begun on this server, but the fence's state of that life is damaged or gone, and nothing on this disk says that the cluster was sealed: " +
-				"it may have been superseded, so it does not start until enough other servers confirm that it is sealed; bootstrap status shows them, and bootstrap reset --yes with a reboot lets this server join")
+			return errors.New("kubeadm init was started on this server, but its fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
+				"the node may have been superseded, and will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot")
 		}
-		return nil // Kubernetes is the authority
+		return nil // defer to Kubernetes
 	}
 	_, epoch, _ := s.Leader()
 	if !t.Stands || t.StandsEpoch != epoch {
-		return fmt.Errorf("this server holds GO of epoch %d, which is not sealed and was not confirmed by enough servers since this boot: "+
-			"it does not start until they answer, because another server may have replaced it; bootstrap status shows who is missing", epoch)
+		return fmt.Errorf("this server holds GO for epoch %d, which is not sealed and has not been confirmed by enough servers since boot: "+
+			"another server may have superseded it, so the node will not start until they respond (see bootstrap status for the missing servers)", epoch)
 	}
 	return nil
 }
 
-// CheckKubelet is CheckStart, and keeps an etcd down that would start as a second cluster.
+// CheckKubelet extends CheckStart: it also prevents etcd from starting as a second cluster.
 func CheckKubelet(t Traces) error {
 	switch err := CheckStart(t); {
 	case err != nil:
 		return err
 	case t.Stopped:
-		return errors.New("etcd is stopped for an order to restore it: the kubelet stays down until that is decided or has ended; bootstrap status shows how far it is")
+		return errors.New("etcd is stopped for a pending restore: the kubelet will not start until the restore is approved, is cancelled or expires (see bootstrap status)")
 	case t.RestoredBy != "":
-		return fmt.Errorf("%s has restored etcd, and the data here is from before: the kubelet stays down until the agent has replaced it; bootstrap status shows how far that is", t.RestoredBy)
+		return fmt.Errorf("%s has restored etcd, and the etcd data on this server predates the restore: the kubelet will not start until the agent has replaced the data (see bootstrap status)", t.RestoredBy)
 	case !t.EtcdLost:
 		return nil
 	}
-	return errors.New("/var/lib/etcd is empty on this control plane, and etcd could start as a second cluster: the kubelet stays down until the agent has made it a new member; bootstrap status shows how far that is")
+	return errors.New("/var/lib/etcd is empty on this control plane, so etcd could start as a second cluster: the kubelet will not start until the agent has added this server as a new etcd member (see bootstrap status)")
 }

@@ -25,7 +25,7 @@ var (
 
 func leads(l election.Leader) election.Value { return election.Value{Kind: election.Lead, Leader: l} }
 
-// state is this server's state with those values decided.
+// state returns this server's state with the given values decided.
 func state(decided ...election.Value) *election.State {
 	s := &election.State{Seq: 1, SpecID: checkSpec, Inst: meInst, Hardware: election.Hardware{HW: meHW}}
 	for _, v := range decided {
@@ -34,14 +34,14 @@ func state(decided ...election.Value) *election.State {
 	return s
 }
 
-// holder is the state of a server that holds GO of the epoch that its values end in.
+// holder returns the state of a server that holds GO in the epoch after the given values.
 func holder(before ...election.Value) *election.State {
 	s := state(append(before, leads(me), goValue)...)
 	s.GoMarker = true
 	return s
 }
 
-// chosen are the traces of a server on which kubeadm init may run now, changed.
+// chosen returns the traces of a server that may run kubeadm init, with change applied.
 func chosen(change func(*Traces)) Traces {
 	t := Traces{State: holder(), SpecID: checkSpec, CAHash: checkCA, Stands: true, Endpoint: "147.75.194.92:6443"}
 	change(&t)
@@ -57,7 +57,7 @@ func seal(t *Traces) {
 type check struct {
 	name   string
 	traces Traces
-	want   string // "": it may
+	want   string // "" if the check passes
 }
 
 func runChecks(t *testing.T, may func(Traces) error, checks []check) {
@@ -75,8 +75,8 @@ func runChecks(t *testing.T, may func(Traces) error, checks []check) {
 	}
 }
 
-// TestCheckInit: one server, with everything in place, may run kubeadm init; each
-// other gets the sentence that a person at its console needs.
+// Only the elected server may run kubeadm init, and only if all preconditions hold. Every other case gets
+// an error that tells the operator what to do.
 func TestCheckInit(t *testing.T) {
 	runChecks(t, CheckInit, []check{
 		{"chosen", chosen(same), ""},
@@ -85,61 +85,61 @@ func TestCheckInit(t *testing.T) {
 			t.State, t.StandsEpoch = holder(leads(cp2), abdicate), 1
 		}), ""},
 		{"no state", chosen(func(t *Traces) { t.State = nil }),
-			"this server has no state of the election, so it was not chosen to run kubeadm init: muster.service runs it on the one server that was; bootstrap status shows which"},
+			"no election state found, so this server was not elected to run kubeadm init: muster.service runs it on the elected server (see bootstrap status)"},
 		{"another cluster's state", chosen(func(t *Traces) { t.SpecID = "77" }),
-			"the state on this disk belongs to cluster " + checkSpec + ", the cluster file to 77: kubeadm init must not run here; run bootstrap reset --yes and reboot"},
+			"the state on this disk belongs to cluster " + checkSpec + ", but the cluster file is for cluster 77: refusing to run kubeadm init; run bootstrap reset --yes and reboot"},
 		{"sealed", chosen(seal),
-			"the cluster is formed (sealed in epoch 0): a second kubeadm init would create a second cluster; this server joins it"},
+			"the cluster has already formed (sealed in epoch 0): running kubeadm init again would create a second cluster; this server will join the existing one"},
 		{"sealed, known without any slot", chosen(func(t *Traces) { t.State = state(); seal(t) }),
-			"the cluster is formed (sealed in epoch 0): a second kubeadm init would create a second cluster; this server joins it"},
+			"the cluster has already formed (sealed in epoch 0): running kubeadm init again would create a second cluster; this server will join the existing one"},
 		{"nothing decided", chosen(func(t *Traces) { t.State = state() }),
-			"no server is chosen yet to run kubeadm init: the servers are still voting; bootstrap status shows what they wait for"},
+			"no server has been elected to run kubeadm init yet: voting is still in progress (see bootstrap status)"},
 		{"the last leader abdicated", chosen(func(t *Traces) { t.State = state(leads(me), abdicate) }),
-			"no server is chosen yet to run kubeadm init: the servers are still voting; bootstrap status shows what they wait for"},
+			"no server has been elected to run kubeadm init yet: voting is still in progress (see bootstrap status)"},
 		{"leads without GO", chosen(func(t *Traces) { t.State = state(leads(me)) }),
-			"this server leads epoch 0 but GO is not decided: it needs the votes of enough servers; bootstrap status shows who is missing"},
+			"this server is the leader of epoch 0, but GO is not decided yet: more votes are needed (see bootstrap status for the missing servers)"},
 		{"GO without its marker on disk", chosen(func(t *Traces) { t.State = state(leads(me), goValue) }),
-			"this server was chosen in epoch 0, but its own mark of that is not on disk: restart muster.service, which asks the other servers"},
+			"this server was elected in epoch 0, but its GO marker is missing from the disk: restart muster.service to check with the other servers"},
 		{"another leads", chosen(func(t *Traces) { t.State = state(leads(cp2)) }),
-			"cp2 (10.99.14.11) leads epoch 0, not this server"},
+			"cp2 (10.99.14.11) is the leader of epoch 0, not this server"},
 		{"another was chosen", chosen(func(t *Traces) { t.State = state(leads(cp2), goValue) }),
-			"cp2 (10.99.14.11) was chosen to run kubeadm init in epoch 0, not this server: here it would make a second cluster"},
-		{"an older life of this disk was chosen", chosen(func(t *Traces) { t.State.Inst = cp2Inst }),
-			"cp1 (10.99.14.9) was chosen to run kubeadm init in epoch 0, not this server: here it would make a second cluster"},
+			"cp2 (10.99.14.11) was elected to run kubeadm init in epoch 0, not this server: running it on this server would create a second cluster"},
+		{"an earlier instance on this disk was chosen", chosen(func(t *Traces) { t.State.Inst = cp2Inst }),
+			"cp1 (10.99.14.9) was elected to run kubeadm init in epoch 0, not this server: running it on this server would create a second cluster"},
 		{"not confirmed since this boot", chosen(func(t *Traces) { t.Stands = false }),
-			"GO of epoch 0 was not confirmed by enough servers since this boot: it may have been superseded; muster.service asks them, bootstrap status shows who is missing"},
+			"GO for epoch 0 has not been confirmed by enough servers since boot: it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"an older GO was confirmed", chosen(func(t *Traces) { t.State = holder(leads(cp2), abdicate) }),
-			"GO of epoch 1 was not confirmed by enough servers since this boot: it may have been superseded; muster.service asks them, bootstrap status shows who is missing"},
+			"GO for epoch 1 has not been confirmed by enough servers since boot: it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"no CA", chosen(func(t *Traces) { t.CAHash = "" }),
-			"/etc/kubernetes/pki/ca.crt is missing: kubeadm would make a CA that the decree does not pin, and joiners would refuse this control plane; " +
-				"muster.service installs the right one and starts this unit: systemctl restart muster"},
+			"/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
+				"run systemctl restart muster to install the correct CA and start this unit"},
 		{"another CA", chosen(func(t *Traces) { t.CAHash = checkCA2 }),
-			"the CA in /etc/kubernetes/pki has the hash sha256:2222, the decree pins sha256:1111: joiners would refuse this control plane; " +
-				"remove /etc/kubernetes/pki, and muster.service installs the right one"},
+			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the decree pins sha256:1111: joining servers would reject this control plane; " +
+				"remove /etc/kubernetes/pki, and muster.service will install the correct CA"},
 		{"a cluster made by hand", chosen(func(t *Traces) { t.AdminConf = true }),
-			"/etc/kubernetes/admin.conf is here, but the journal knows of no kubeadm init by muster: something else created a cluster on this server; " +
+			"/etc/kubernetes/admin.conf exists, but muster has no record of running kubeadm init: another tool created a cluster on this server; " +
 				"run kubeadm reset, or keep that cluster and boot this server without muster's user-data"},
 		{"another cluster at the endpoint", chosen(func(t *Traces) { t.OtherCA = true }),
-			"the endpoint 147.75.194.92:6443 answers with the certificate of another CA: another cluster uses this " +
-				"address; find it first (openssl s_client -connect 147.75.194.92:6443)"},
+			"the endpoint 147.75.194.92:6443 presents a certificate from a different CA: another cluster is using this " +
+				"address; identify that cluster first (openssl s_client -connect 147.75.194.92:6443)"},
 	})
 }
 
-// TestCheckStart: kubelet and the speaker start everywhere but on a server whose
-// GO may have been superseded, or whose cluster lost.
+// The kubelet and the speaker start unless the server's GO may have been superseded, or its node belongs
+// to a superseded cluster.
 func TestCheckStart(t *testing.T) {
 	unconfirmed := func(epoch string) string {
-		return "this server holds GO of epoch " + epoch + ", which is not sealed and was not confirmed by enough servers since this boot: " +
-			"it does not start until they answer, because another server may have replaced it; bootstrap status shows who is missing"
+		return "this server holds GO for epoch " + epoch + ", which is not sealed and has not been confirmed by enough servers since boot: " +
+			"another server may have superseded it, so the node will not start until they respond (see bootstrap status for the missing servers)"
 	}
-	const void = "the CA in /etc/kubernetes/pki has the hash sha256:1111, which was superseded: the node that was built here is no longer valid, and does not start; " +
-		"bootstrap status says how this server can join the cluster"
-	const lost = "kubeadm init was begun on this server, but the fence's state of that life is damaged or gone, and nothing on this disk says that the cluster was sealed: " +
-		"it may have been superseded, so it does not start until enough other servers confirm that it is sealed; bootstrap status shows them, and bootstrap reset --yes with a reboot lets this server join"
+	const void = "the CA in /etc/kubernetes/pki has hash sha256:1111 and was superseded: the node on this server is no longer valid and will not start; " +
+		"see bootstrap status for how to join the cluster"
+	const lost = "kubeadm init was started on this server, but its fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
+		"the node may have been superseded, and will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot"
 	superseded := func(t *Traces) { t.State = state(leads(me), goValue, leads(cp2), goValue) }
-	const mark = "this disk carries the node of hardware 1"
-	const moved = "this disk carries the node of a server with the network cards 02:00:00:00:00:0a; here are 02:00:00:00:00:0b: it was cloned or moved, or all cards were replaced; " +
-		"kubelet, kubeadm and BGP speaker do not start; run bootstrap reset --yes and reboot, and this server joins as a new one"
+	const mark = "this disk contains a node from hardware 1"
+	const moved = "this disk contains a node from a server with network cards 02:00:00:00:00:0a, but this server has 02:00:00:00:00:0b: the disk was cloned or moved, or all network cards were replaced; " +
+		"the kubelet, kubeadm and the BGP speaker will not start; run bootstrap reset --yes and reboot to join as a new server"
 	cards := func(was, is string) func(*Traces) {
 		return func(t *Traces) {
 			seal(t)
@@ -166,10 +166,10 @@ func TestCheckStart(t *testing.T) {
 		{"no state, kubeadm init was begun", chosen(func(t *Traces) { t.State, t.InitStarted = nil, true }), lost},
 		{"no state, kubeadm init was begun and sealed", chosen(func(t *Traces) { t.State, t.InitStarted, t.WasSealed = nil, true, true }), ""},
 		{"no state, kubeadm init was begun and left nothing", chosen(func(t *Traces) { t.State, t.InitStarted, t.CAHash = nil, true, "" }), ""},
-		{"a new life after a lost state", chosen(func(t *Traces) { t.State, t.InitStarted = state(), true }), lost},
-		{"a new life that learned of the old one's GO", chosen(func(t *Traces) { t.State, t.InitStarted = state(leads(me), goValue), true; t.State.Inst = cp2Inst }), lost},
-		{"a new life that learned that it was superseded", chosen(func(t *Traces) { superseded(t); t.InitStarted, t.State.Inst = true, cp2Inst }), void},
-		{"a new life that learned of sealed", chosen(func(t *Traces) {
+		{"a new instance after a lost state", chosen(func(t *Traces) { t.State, t.InitStarted = state(), true }), lost},
+		{"a new instance that learned of the old one's GO", chosen(func(t *Traces) { t.State, t.InitStarted = state(leads(me), goValue), true; t.State.Inst = cp2Inst }), lost},
+		{"a new instance that learned that it was superseded", chosen(func(t *Traces) { superseded(t); t.InitStarted, t.State.Inst = true, cp2Inst }), void},
+		{"a new instance that learned of sealed", chosen(func(t *Traces) {
 			t.State, t.InitStarted = state(leads(me), goValue), true
 			t.State.Inst = cp2Inst
 			seal(t)
@@ -185,7 +185,7 @@ func TestCheckStart(t *testing.T) {
 		{"sealed, after a reboot", chosen(func(t *Traces) { seal(t); t.Stands = false }), ""},
 		{"sealed, no CA here yet", chosen(func(t *Traces) { seal(t); t.CAHash = "" }), ""},
 		{"sealed with another CA: superseded", chosen(func(t *Traces) { seal(t); t.CAHash = checkCA2 }),
-			"the CA in /etc/kubernetes/pki has the hash sha256:2222, the cluster was sealed with sha256:1111: " +
-				"what runs here belongs to another cluster; bootstrap reset --yes and a reboot let this server join"},
+			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the cluster was sealed with sha256:1111: " +
+				"the node on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot"},
 	})
 }

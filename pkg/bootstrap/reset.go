@@ -9,22 +9,21 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Life is what a reset would end: what a server's disk says of its part in the
-// cluster.
+// Life describes this server's role in the cluster as recorded on its disk, which a reset would erase.
 type Life struct {
-	State   *election.State // nil: none, or damaged
-	Config  election.Config // of the cluster file
-	Role    member.Role     // as the journal has it
-	Made    bool            // the journal says that kubeadm has made a node here
-	CAHash  string          // of /etc/kubernetes/pki/ca.crt, "" where there is none
-	Removed bool            // the cluster took this instance out
-	Left    bool            // it left the cluster
-	Etcd    bool            // etcd's data are here, also of a join that has not ended: etcd may count its vote
+	State   *election.State // nil if missing or corrupt
+	Config  election.Config // from the cluster file
+	Role    member.Role     // from the journal
+	Made    bool            // the journal records that kubeadm created a node
+	CAHash  string          // hash of /etc/kubernetes/pki/ca.crt, or "" if it is missing
+	Removed bool            // the cluster has removed this instance
+	Left    bool            // this instance has left the cluster
+	Etcd    bool            // etcd data exists, so the member may be a voter even if the join is incomplete
 }
 
-// counted says that the cluster counts on the node of this server. A cluster file
-// that tells no cluster, because it is gone or cannot be read, tells no other one.
-func (l Life) counted() bool {
+// isActiveNode reports whether the cluster relies on this server's node. A missing or unreadable cluster
+// file has no ID, and is not treated as that of a different cluster.
+func (l Life) isActiveNode() bool {
 	s := l.State
 	if s == nil || s.SpecID != l.Config.SpecID && l.Config.SpecID != "" {
 		return false
@@ -33,31 +32,31 @@ func (l Life) counted() bool {
 	return s.IsSealed() && made && !l.Removed && !l.Left && !slices.Contains(s.VoidCAs(), l.CAHash)
 }
 
-// WeighReset says what a reset of this server risks, in sentences. The error, of
-// the kind agent.ErrRefused, says why only force may do it.
+// WeighReset returns a warning for each risk of resetting this server. If the reset requires force, the
+// error wraps agent.ErrRefused and gives the reason.
 func WeighReset(l Life, force bool) (danger []string, err error) {
 	s := l.State
 	switch {
-	case l.counted() && l.Role != member.Worker:
-		err = fmt.Errorf("%w: this server is a control plane of the formed cluster, which needs its etcd member: remove it with bootstrap leave; if the cluster has already removed it, or is to be destroyed: bootstrap reset --force", agent.ErrRefused)
-		danger = append(danger, "DANGER: its etcd member is removed only if its API server still answers. Otherwise a dead member remains, and losing one more server may stop the cluster.",
-			"DANGER: if it is the only control plane, the cluster is permanently lost.")
-	case l.counted():
-		err = fmt.Errorf("%w: this server is a worker of the formed cluster: remove it with bootstrap leave; if you have removed it yourself, or need not: bootstrap reset --force", agent.ErrRefused)
-		danger = append(danger, "DANGER: its pods are killed without warning, and its node stays in Kubernetes until somebody deletes it.")
+	case l.isActiveNode() && l.Role != member.Worker:
+		err = fmt.Errorf("%w: this server is a control plane node, and the cluster needs its etcd member: remove it with bootstrap leave; if it has already been removed, or you are destroying the cluster, run bootstrap reset --force", agent.ErrRefused)
+		danger = append(danger, "DANGER: this server's etcd member is removed only if its API server is still responding. Otherwise a dead member remains, and losing one more server may stop the cluster.",
+			"DANGER: if this is the only control plane, the cluster is permanently lost, unless you restore it from an etcd snapshot on another server or in S3. That requires the age identity for one of spec.upkeep.snapshots.recipients, and loses all changes since the snapshot (see docs/restore.md).")
+	case l.isActiveNode():
+		err = fmt.Errorf("%w: this server is a worker node in the cluster: remove it with bootstrap leave; if you have already removed it, or do not need to, run bootstrap reset --force", agent.ErrRefused)
+		danger = append(danger, "DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.")
 	case s != nil && !s.IsSealed() && !s.Superseded() && s.HoldsGo():
-		err = fmt.Errorf("%w: this server was chosen to build the first control plane, and no other may; to choose another: bootstrap reset --force here, then bootstrap supersede on another server", agent.ErrRefused)
-		danger = append(danger, "DANGER: after that, no server builds the cluster until you supersede this one.")
+		err = fmt.Errorf("%w: this server was elected to create the first control plane, and no other server may do so; to elect another, run bootstrap reset --force on this server, then bootstrap supersede on another server", agent.ErrRefused)
+		danger = append(danger, "DANGER: after the reset, the cluster cannot form until you supersede this server.")
 	}
 	if err != nil && force {
 		err = nil
 	}
 	if s != nil && s.IsSealed() && s.SpecID != l.Config.SpecID && l.Config.SpecID != "" && (l.Made || l.Etcd) && !l.Removed && !l.Left {
-		danger = append(danger, fmt.Sprintf("DANGER: it was a node of another formed cluster, %s. If that cluster is still running, remove this server from it first.", s.SpecID))
+		danger = append(danger, fmt.Sprintf("DANGER: this server was a node in another cluster (%s). If that cluster is still running, remove this server from it first.", s.SpecID))
 	}
 	if s != nil && !s.IsSealed() && len(s.Slots) > 0 {
 		c := l.Config
-		danger = append(danger, fmt.Sprintf("DANGER: its votes are lost, and it votes again as a new instance. With %d servers and a quorum of %d, more than %d servers that were reset, reinstalled or added could form two clusters.", c.N, c.Q, max(2*c.Q-c.N-1, 0)))
+		danger = append(danger, fmt.Sprintf("DANGER: this server's votes are lost, and it will vote again as a new instance. With %d servers and a quorum of %d, resetting, reinstalling or adding more than %d servers could create two clusters.", c.N, c.Q, max(2*c.Q-c.N-1, 0)))
 	}
 	return danger, err
 }

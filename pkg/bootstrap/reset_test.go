@@ -33,16 +33,16 @@ func TestWeighReset(t *testing.T) {
 	}{
 		{"nothing there", Life{}, "", ""},
 		{"a roll call without a vote", Life{State: state(nil)}, "", ""},
-		{"it voted", Life{State: state(func(s *election.State) { s.Slots = []election.Slot{{}} })}, "", "With 5 servers and a quorum of 4, more than 2 servers that were reset"},
+		{"it voted", Life{State: state(func(s *election.State) { s.Slots = []election.Slot{{}} })}, "", "With 5 servers and a quorum of 4, resetting, reinstalling or adding more than 2 servers"},
 		{"it holds GO", Life{State: state(goes)}, "bootstrap supersede on another", "until you supersede"},
 		{"sealed and not joined yet", Life{State: state(sealed), Role: member.Worker}, "", ""},
 		{"a join that has not ended, and etcd may count its vote", Life{State: state(sealed), Role: member.ControlPlane, CAHash: ca, Etcd: true}, "needs its etcd member", "a dead member remains"},
 		{"etcd's data of another CA", Life{State: state(sealed), CAHash: "sha256:other", Etcd: true}, "", ""},
-		{"a worker", Life{State: state(sealed), Role: member.Worker, Made: true, CAHash: ca}, "remove it with bootstrap leave", "its pods are killed"},
-		{"a control plane", Life{State: state(sealed), Role: member.ControlPlane, Made: true, CAHash: ca}, "needs its etcd member", "the cluster is permanently lost"},
+		{"a worker", Life{State: state(sealed), Role: member.Worker, Made: true, CAHash: ca}, "remove it with bootstrap leave", "this server's pods are killed"},
+		{"a control plane", Life{State: state(sealed), Role: member.ControlPlane, Made: true, CAHash: ca}, "needs its etcd member", "the cluster is permanently lost, unless you restore it from an etcd snapshot on another server"},
 		{"removed", Life{State: state(sealed), Role: member.ControlPlane, Made: true, CAHash: ca, Removed: true}, "", ""},
 		{"left", Life{State: state(sealed), Role: member.ControlPlane, Made: true, CAHash: ca, Left: true}, "", ""},
-		{"of another cluster", Life{State: state(func(s *election.State) { sealed(s); s.SpecID = "other" }), Role: member.ControlPlane, Made: true, CAHash: ca}, "", "a node of another formed cluster, other"},
+		{"of another cluster", Life{State: state(func(s *election.State) { sealed(s); s.SpecID = "other" }), Role: member.ControlPlane, Made: true, CAHash: ca}, "", "a node in another cluster (other)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.life.Config = config
@@ -51,7 +51,7 @@ func TestWeighReset(t *testing.T) {
 				t.Errorf("error %v, expected a refusal with %q", err, c.refused)
 			}
 			if said := strings.Join(danger, "\n"); (c.says == "") != (said == "") || !strings.Contains(said, c.says) {
-				t.Errorf("it says %q, expected %q", said, c.says)
+				t.Errorf("got warnings %q, expected %q", said, c.says)
 			}
 			forced, err := WeighReset(c.life, true)
 			if err != nil || len(forced) != len(danger) {
@@ -61,7 +61,7 @@ func TestWeighReset(t *testing.T) {
 	}
 }
 
-// A cluster file that is gone or cannot be read makes no server free to go.
+// A missing or unreadable cluster file does not make a reset safe.
 func TestWeighResetWithoutClusterFile(t *testing.T) {
 	for _, role := range []member.Role{member.ControlPlane, member.Worker} {
 		life := Life{

@@ -12,10 +12,9 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Run brings this server into its cluster and keeps it there until ctx ends. It
-// may be run again at any time: each step looks first and changes only what
-// differs. serveLocal answers on the local socket, from the first moment on, so
-// that status can tell whatever goes wrong.
+// Run joins this server to its cluster and maintains it until ctx is done. It is safe to run again at any
+// time, because every step is idempotent. serveLocal serves the local socket from the start, so that
+// status can report any failure.
 func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Server) error) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return serveLocal(ctx, a.server) })
@@ -24,7 +23,7 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	work.Go(func() error {
 		err := a.boot(ctx, work)
 		if cause := session.PermanentCause(err); cause != nil && ctx.Err() == nil {
-			// Keep serving: a person must be able to ask why.
+			// Keep serving status, so that an operator can see the cause.
 			a.session.Board.Stop(cause)
 			<-ctx.Done()
 			return nil
@@ -39,24 +38,24 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	return nil
 }
 
-// boot is the steps of docs/architecture.md, in order.
+// boot runs the steps described in docs/architecture.md, in order.
 func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background := func(run func(context.Context) error) { work.Go(func() error { return run(ctx) }) }
 	if err := a.readDevice(ctx); err != nil {
 		return err
 	}
-	settled, err := a.settleSelf(ctx)
+	settled, err := a.resolveIdentity(ctx)
 	if err != nil {
 		return err
 	}
 	if settled.Buried != "" {
-		return a.stayDown(ctx, settled.Buried)
+		return a.refuseToStart(ctx, settled.Buried)
 	}
 	if a.Journal.Done(StepLeft) {
 		return a.membership.Leaver.StayOut(ctx)
 	}
-	void := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
-	if err := a.startNetwork(ctx, void); err != nil {
+	superseded := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
+	if err := a.startNetwork(ctx, superseded); err != nil {
 		return err
 	}
 	background(a.routing.Network.Reconcile)
@@ -64,7 +63,7 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background(a.session.Preparation.Run)
 
 	a.session.Board.Enter(member.RollCall)
-	err = a.session.Board.WaitFor(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
+	err = a.session.Board.WaitFor(ctx, "the agent and gossip ports to open", func(ctx context.Context) (err error) {
 		a.session.Fabric, err = a.Connect(ctx, a.session.Self, a.server)
 		return err
 	})
@@ -84,12 +83,12 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		background(a.formation.Fitness.Run)
 	}
 
-	decree, err := a.decide(ctx, void)
+	decree, err := a.awaitGo(ctx, superseded)
 	if err != nil {
 		return err
 	}
-	if void {
-		return Permanent(a.voidText(decree))
+	if superseded {
+		return Permanent(a.supersededNodeError(decree))
 	}
 	if err := a.Journal.Enter(decree.Epoch); err != nil {
 		return err
@@ -101,29 +100,28 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	return a.serveAsMember(ctx, work, decree)
 }
 
-// serveAsMember is a server's life in the cluster: it gets its role, becomes a node, and
-// leaves one day. What runs for a member goes on when another step stopped for good, and
-// ends when this server leaves.
+// serveAsMember obtains a role, runs the node, and eventually leaves the cluster. The member's background
+// tasks keep running if another step fails permanently, and stop when this server leaves.
 func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d election.Decree) error {
-	running, hindered := a.Revisions.Running()
-	a.rollout.Spec.SetActive(running.Revision, hindered)
-	duty := a.membership.Leaver.MemberContext(ctx)
+	running, revisionErr := a.Revisions.Running()
+	a.rollout.Spec.SetActive(running.Revision, revisionErr)
+	memberCtx := a.membership.Leaver.MemberContext(ctx)
 	if a.Journal.Done(StepControlPlane) || a.Journal.Done(StepWorker) {
-		work.Go(func() error { return a.status.Node.CheckRemoved(duty, d) })
+		work.Go(func() error { return a.status.Node.CheckRemoved(memberCtx, d) })
 	}
-	role, err := a.session.Registration.Register(duty, work, d, func(ctx context.Context) error { return a.membership.Directory.Run(ctx, d) })
+	role, err := a.session.Registration.Register(memberCtx, work, d, func(ctx context.Context) error { return a.membership.Directory.Run(ctx, d) })
 	if err != nil {
 		return err
 	}
-	work.Go(func() error { return a.membership.Keys.Run(duty) })
-	if err := a.runNode(duty, work, d, role); err != nil || ctx.Err() != nil {
+	work.Go(func() error { return a.membership.Keys.Run(memberCtx) })
+	if err := a.runNode(memberCtx, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}
 	return a.membership.Leaver.Run(ctx, d, role)
 }
 
-// runNode makes this server a node and keeps it one. It returns without an error at the end
-// of ctx, and when an operator orders this server to leave.
+// runNode creates and maintains this server's node. It returns nil when ctx is done or an operator tells
+// this server to leave.
 func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
 	if a.Journal.Done(StepLeaving) {
 		return nil
@@ -160,10 +158,10 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	return err
 }
 
-// becomeNode returns when this server has made the cluster, or joined it.
+// becomeNode blocks until this server has initialised or joined the cluster.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
 	if _, restores := a.recovery.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
-		// An exchange of the agent needs its unit, which preparation installs.
+		// An agent upgrade needs its systemd unit, which host preparation installs.
 		if err := a.session.Preparation.Await(ctx); err != nil {
 			return err
 		}
@@ -194,8 +192,8 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	return err
 }
 
-// applyAddons runs beside the joins: a node is not Ready before its network is there,
-// which is an add-on.
+// applyAddons runs concurrently with joins, because a node is not Ready until the pod network add-on is
+// installed.
 func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	var was error
 	err := a.Addons.Run(ctx, a.session.Self, first, func(list []member.AddonStatus, problem error) {
@@ -213,29 +211,28 @@ func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	return err
 }
 
-// startNetwork lays the routes. A server that is void, or leaves, has no Elastic IP: first
-// the route goes, then the address.
-func (a *Agent) startNetwork(ctx context.Context, void bool) error {
+// startNetwork installs the routes. A server that was superseded or is leaving must not hold an Elastic
+// IP: the route is withdrawn first, then the address is removed.
+func (a *Agent) startNetwork(ctx context.Context, superseded bool) error {
 	leaving := a.Journal.Done(StepLeaving)
 	if leaving {
 		if err := a.session.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", a.routing.ElasticIPs.Withdraw); err != nil {
 			return err
 		}
 	}
-	if void {
-		if err := a.standDown(ctx); err != nil {
+	if superseded {
+		if err := a.stopNodeUnits(ctx); err != nil {
 			return err
 		}
 	}
-	return a.routing.Network.AddRoutes(ctx, void || leaving)
+	return a.routing.Network.AddRoutes(ctx, superseded || leaving)
 }
 
-// decide returns when GO is decided, whoever holds it. A joining
-// server waits until the cluster that it pins is sealed, unless its node is void
-// and stays down.
-func (a *Agent) decide(ctx context.Context, void bool) (election.Decree, error) {
+// awaitGo blocks until GO is decided for any server. A joining server waits until the cluster that it pins
+// is sealed, unless its node was superseded and will not start.
+func (a *Agent) awaitGo(ctx context.Context, superseded bool) (election.Decree, error) {
 	return a.session.AwaitDecree(ctx, func(d election.Decree) bool {
-		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.session.Joining()) {
+		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (superseded || !a.session.Joining()) {
 			return true
 		}
 		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.session.Joining() && a.session.Board.Read().Phase == member.RollCall {

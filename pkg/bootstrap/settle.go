@@ -9,11 +9,11 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// metadataWait is what a server waits for without complete metadata.
-const metadataWait = "the platform's metadata of this server; bootstrap metadata shows what is wrong"
+// metadataWait is the wait reason while the metadata is incomplete.
+const metadataWait = "platform metadata (run bootstrap metadata for details)"
 
-// readDevice reads the platform's metadata. Identity may depend on them (identity.source:
-// metadata), so they come first.
+// readDevice reads the platform metadata. It runs first because the identity may depend on it
+// (identity.source: metadata).
 func (a *Agent) readDevice(ctx context.Context) error {
 	a.session.Board.Enter(member.Metadata)
 	return a.session.Board.WaitFor(ctx, metadataWait, func(ctx context.Context) error {
@@ -27,9 +27,9 @@ func (a *Agent) readDevice(ctx context.Context) error {
 	})
 }
 
-// settleSelf finds out this server's hardware identity, instance and name. What hinders it
-// may be a disk, or what the metadata say, so both are read anew at each attempt.
-func (a *Agent) settleSelf(ctx context.Context) (s Settled, err error) {
+// resolveIdentity determines this server's hardware ID, instance and name. A failure may be caused by the
+// disk or by the metadata, so each attempt reads both again.
+func (a *Agent) resolveIdentity(ctx context.Context) (s Settled, err error) {
 	a.session.Board.Enter(member.Identity)
 	again := false
 	err = a.session.Board.WaitFor(ctx, "this server's identity", func(ctx context.Context) error {
@@ -39,25 +39,25 @@ func (a *Agent) settleSelf(ctx context.Context) (s Settled, err error) {
 			}
 		}
 		again = true
-		s, err = a.settle()
+		s, err = a.tryResolveIdentity()
 		return err
 	})
 	return s, err
 }
 
-// stayDown is all that a server does whose disk carries another's node: it stops what runs
-// of it, takes part in nothing, and answers on its socket.
-func (a *Agent) stayDown(ctx context.Context, why string) error {
-	if err := a.standDown(ctx); err != nil {
+// refuseToStart handles a disk that contains another server's node. It stops that node's units and fails
+// permanently, after which the agent only serves its local socket.
+func (a *Agent) refuseToStart(ctx context.Context, why string) error {
+	if err := a.stopNodeUnits(ctx); err != nil {
 		return err
 	}
 	return Permanent(errors.New(why))
 }
 
-func (a *Agent) settle() (Settled, error) {
+func (a *Agent) tryResolveIdentity() (Settled, error) {
 	s, err := a.Settle(a.session.Self.Device)
 	if err != nil {
-		return s, fmt.Errorf("settling this server's identity: %w", err)
+		return s, fmt.Errorf("determining this server's identity: %w", err)
 	}
 	a.session.Self = s.Self
 	a.session.Board.Update(func(st *member.Status) {
@@ -73,16 +73,16 @@ func (a *Agent) settle() (Settled, error) {
 	return s, nil
 }
 
-// standDown stops what belongs to a void cluster or is another server's, before this
-// server hears of anybody: it must not rise, alone or among others.
-func (a *Agent) standDown(ctx context.Context) error {
-	return a.session.Board.WaitFor(ctx, "the units of a node that must not run here to stop", func(ctx context.Context) error {
+// stopNodeUnits stops the units of a node that was superseded or belongs to another server. It runs before
+// this server contacts any peer, because that node must never come up, alone or with others.
+func (a *Agent) stopNodeUnits(ctx context.Context) error {
+	return a.session.Board.WaitFor(ctx, "the units of the invalid node on this server to stop", func(ctx context.Context) error {
 		return errors.Join(a.Speaker.Stop(ctx), a.Directory.Stop(ctx), a.Kubernetes.StandDown(ctx))
 	})
 }
 
-func (a *Agent) voidText(d election.Decree) error {
-	return fmt.Errorf("the node on this server has the CA %s, which was superseded by an operator's order: %s leads epoch %d with CA %s; "+
-		"kubelet, kubeadm and BGP speaker do not start here; to let this server join the cluster, run bootstrap reset --yes and reboot",
+func (a *Agent) supersededNodeError(d election.Decree) error {
+	return fmt.Errorf("the node on this server uses CA %s, which was superseded by an operator: %s is the leader of epoch %d with CA %s; "+
+		"the kubelet, kubeadm and the BGP speaker will not start; to join the cluster, run bootstrap reset --yes and reboot",
 		a.Kubernetes.NodeCA(), d.Leader.Name, d.Epoch, d.Leader.CAHash)
 }

@@ -19,50 +19,50 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Times of the directory.
+// Timeouts and intervals of the directory.
 const (
-	directoryLeadTime      = 2 * time.Minute  // bounds one attempt to start it
-	DirectoryProbeInterval = 30 * time.Second // it is asked whether it still answers
-	firstLookEvery         = 2 * time.Second  // until there is a Lease to keep
+	directoryStartTimeout  = 2 * time.Minute  // for one attempt to start the directory
+	DirectoryProbeInterval = 30 * time.Second // between health probes
+	initialPollInterval    = 2 * time.Second  // until the Lease can be read
 )
 
-// DirectoryRunner runs the directory of a control plane, in the generation that stands.
+// DirectoryRunner runs the current generation of the directory on a control plane.
 type DirectoryRunner struct {
 	*session.Session
 	spec       *rollout.SpecState
 	kubernetes joinAPI
 }
 
-// Run runs it until ctx ends: the Lease says which generation stands, and gives the right
-// to make the next one when all copies are lost.
-func (k *DirectoryRunner) Run(ctx context.Context, d election.Decree) error {
+// Run runs the directory until ctx is cancelled. The Lease names the current generation, and grants
+// the right to create the next one when all replicas are lost.
+func (dr *DirectoryRunner) Run(ctx context.Context, d election.Decree) error {
 	ctx, stop := context.WithCancel(ctx)
 	var joins sync.WaitGroup
-	joins.Go(func() { k.approveJoins(ctx) })
+	joins.Go(func() { dr.approveJoins(ctx) })
 	defer joins.Wait()
 	defer stop()
 	err := session.Retry(ctx, func(context.Context) error {
-		known, err := k.Directory.DB.Generation(d.Epoch)
-		k.Directory.ObserveGeneration(known)
+		known, err := dr.Directory.DB.Generation(d.Epoch)
+		dr.Directory.ObserveGeneration(known)
 		return err
-	}, k.Directory.SetProblem)
+	}, dr.Directory.SetProblem)
 	if err == nil {
-		k.Directory.SetProblem(nil)
+		dr.Directory.SetProblem(nil)
 	}
-	run := seam.DirectoryRun{Address: k.Self.Node.Private}
-	run.Directory = plan.Directory{CAHash: d.Leader.CAHash, Epoch: d.Epoch, Generation: k.Directory.Generation.Load()}
+	run := seam.DirectoryRun{Address: dr.Self.Node.Private}
+	run.Directory = plan.Directory{CAHash: d.Leader.CAHash, Epoch: d.Epoch, Generation: dr.Directory.Generation.Load()}
 	for err == nil {
-		k.Directory.Running.Store(run.Generation)
+		dr.Directory.Running.Store(run.Generation)
 		serving, stop := context.WithCancel(ctx)
 		done := make(chan struct{})
 		go func(run seam.DirectoryRun) {
 			defer close(done)
-			k.serve(serving, d, run)
+			dr.serve(serving, d, run)
 		}(run)
-		run, err = k.watchLease(ctx, d, run)
+		run, err = dr.watchLease(ctx, d, run)
 		stop()
 		<-done
-		k.Directory.Available.Store(false)
+		dr.Directory.Available.Store(false)
 	}
 	if ctx.Err() != nil {
 		return nil
@@ -70,233 +70,236 @@ func (k *DirectoryRunner) Run(ctx context.Context, d election.Decree) error {
 	return err
 }
 
-// serve starts the directory and keeps at it: after a power cut of all,
-// it answers only when a majority of them is back.
-func (k *DirectoryRunner) serve(ctx context.Context, d election.Decree, run seam.DirectoryRun) {
-	said := ""
+// serve starts the directory, and restarts it whenever it stops responding. It retries indefinitely:
+// after a cluster-wide power failure, the directory is unavailable until a majority of its replicas is
+// back.
+func (dr *DirectoryRunner) serve(ctx context.Context, d election.Decree, run seam.DirectoryRun) {
+	lastLogged := ""
 	failed := func(err error) {
-		k.Directory.LastError.Store(&err)
-		if err.Error() != said { // a majority may be hours away
-			said = err.Error()
-			k.Log.Warn("directory", "error", err)
+		dr.Directory.LastError.Store(&err)
+		if err.Error() != lastLogged { // log once: quorum may take hours to return
+			lastLogged = err.Error()
+			dr.Log.Warn("directory", "error", err)
 		}
 	}
 	for {
 		err := session.Retry(ctx, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, directoryLeadTime)
+			ctx, cancel := context.WithTimeout(ctx, directoryStartTimeout)
 			defer cancel()
-			run.Peers = k.peers(d)
-			return k.Directory.DB.Start(ctx, run)
+			run.Peers = dr.peers(d)
+			return dr.Directory.DB.Start(ctx, run)
 		}, failed)
 		if err != nil {
-			return // ctx ended
+			return // ctx was cancelled
 		}
-		k.Directory.LastError.Store(nil)
-		k.Directory.SetProblem(nil)
-		k.Directory.Available.Store(true)
-		k.Log.Info("directory answers", "generation", run.Generation)
-		said = ""
-		if d.Mine || k.HasNode() {
-			k.SetFlags(func(f *seam.Flags) { f.ControlPlane = true })
+		dr.Directory.LastError.Store(nil)
+		dr.Directory.SetProblem(nil)
+		dr.Directory.Available.Store(true)
+		dr.Log.Info("directory is available", "generation", run.Generation)
+		lastLogged = ""
+		if d.Mine || dr.HasNode() {
+			dr.SetFlags(func(f *seam.Flags) { f.ControlPlane = true })
 		}
 		for err == nil {
 			if session.Sleep(ctx, DirectoryProbeInterval) != nil {
 				return
 			}
-			_, err = k.Directory.DB.Members(ctx)
+			_, err = dr.Directory.DB.Members(ctx)
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		k.Directory.Available.Store(false)
+		dr.Directory.Available.Store(false)
 		failed(err)
 	}
 }
 
-// peers are the other control planes. The GO holder has none until the
-// cluster is sealed, and makes the directory; later a lost one is found there.
-func (k *DirectoryRunner) peers(d election.Decree) []netip.Addr {
+// peers returns the addresses of the other control planes. The GO holder has no peers until the
+// cluster is sealed, so it creates the directory. If it loses its replica later, it recovers the
+// directory from its peers.
+func (dr *DirectoryRunner) peers(d election.Decree) []netip.Addr {
 	var out []netip.Addr
-	for _, p := range k.ControlPlanes(d) {
+	for _, p := range dr.ControlPlanes(d) {
 		out = append(out, p.Address)
 	}
 	return out
 }
 
-// watchLease looks at the Lease until another generation must run here, or the
-// same one must be made here; it returns that one. An error is the end of ctx.
-func (k *DirectoryRunner) watchLease(ctx context.Context, d election.Decree, run seam.DirectoryRun) (seam.DirectoryRun, error) {
+// watchLease polls the Lease until this server must switch to another generation, or must create the
+// current one, and returns what to run next. It fails only when ctx is cancelled.
+func (dr *DirectoryRunner) watchLease(ctx context.Context, d election.Decree, run seam.DirectoryRun) (seam.DirectoryRun, error) {
 	var watch plan.LeaseWatch
 	var last plan.LeaseStep
 	recorded := false
-	for pause := firstLookEvery; ; {
+	for pause := initialPollInterval; ; {
 		select {
 		case <-ctx.Done():
 			return run, ctx.Err()
-		case <-k.Directory.Changed:
+		case <-dr.Directory.Changed:
 		case <-time.After(pause):
 		}
-		if g := k.Directory.Generation.Load(); g > run.Generation {
+		if g := dr.Directory.Generation.Load(); g > run.Generation {
 			run.Generation, run.Make = g, false
 			return run, nil
 		}
-		if !k.HasNode() || k.Fence.Decree().Phase != election.PhaseSealed {
-			pause = k.askGeneration(ctx, d)
+		if !dr.HasNode() || dr.Fence.Decree().Phase != election.PhaseSealed {
+			pause = dr.fetchGeneration(ctx, d)
 			continue
 		}
 		pause = plan.LeaseEvery
 		if !recorded {
-			recorded = k.recordSelf(ctx) == nil
+			recorded = dr.recordSelf(ctx) == nil
 		}
-		sight, err := k.see(ctx, run)
+		view, err := dr.leaseView(ctx, run)
 		if err != nil {
-			watch = plan.LeaseWatch{}         // it must be seen without a break
-			if k.Directory.Available.Load() { // nothing is lost
-				k.Log.Debug("reading the Lease", "error", err)
+			watch = plan.LeaseWatch{}          // the observation must be uninterrupted
+			if dr.Directory.Available.Load() { // harmless while the directory is available
+				dr.Log.Debug("cannot read the directory Lease", "error", err)
 				err = nil
 			}
-			k.Directory.SetProblem(err)
+			dr.Directory.SetProblem(err)
 			continue
 		}
-		sight, watch = watch.Look(sight, time.Now())
-		decision := plan.DecideLease(sight)
+		view, watch = watch.Look(view, time.Now())
+		decision := plan.DecideLease(view)
 		if decision.Step == plan.LeaseTake {
-			if sight.Elsewhere = k.answersElsewhere(ctx, d); sight.Elsewhere != "" {
-				sight, watch = watch.Look(sight, time.Now())
-				decision = plan.DecideLease(sight)
+			if view.Elsewhere = dr.findServingPeer(ctx, d); view.Elsewhere != "" {
+				view, watch = watch.Look(view, time.Now())
+				decision = plan.DecideLease(view)
 			}
 		}
 		if decision.Step != last && decision.Why != "" {
-			k.Log.Warn("directory", "lease", decision.Step, "why", decision.Why)
+			dr.Log.Warn("directory", "lease", decision.Step, "why", decision.Why)
 		}
 		last = decision.Step
-		if next, ok := k.carryOut(ctx, run, decision); ok {
+		if next, ok := dr.applyDecision(ctx, run, decision); ok {
 			return next, nil
 		}
 	}
 }
 
-// carryOut does what was decided; ok says that next must run here now.
-func (k *DirectoryRunner) carryOut(ctx context.Context, run seam.DirectoryRun, decision plan.LeaseDecision) (next seam.DirectoryRun, ok bool) {
+// applyDecision acts on a Lease decision. If ok is true, this server must now run next.
+func (dr *DirectoryRunner) applyDecision(ctx context.Context, run seam.DirectoryRun, decision plan.LeaseDecision) (next seam.DirectoryRun, ok bool) {
 	next = run
 	next.Generation = decision.Lease.Generation
-	next.Make = decision.Lease.Mine(k.Self.Inst)
+	next.Make = decision.Lease.Mine(dr.Self.Inst)
 	switch decision.Step {
 	case plan.LeaseKeep:
-		k.Directory.SetProblem(nil)
+		dr.Directory.SetProblem(nil)
 	case plan.LeaseFollow:
-		k.Directory.SetProblem(errors.New(decision.Why))
+		dr.Directory.SetProblem(errors.New(decision.Why))
 		if next.Directory != run.Directory || next.Make != run.Make {
-			k.Directory.ObserveGeneration(decision.Lease.Generation)
+			dr.Directory.ObserveGeneration(decision.Lease.Generation)
 			return next, true
 		}
 	case plan.LeaseWrite:
-		k.Directory.SetProblem(nil)
-		written, err := k.Directory.Authority.WriteLease(ctx, decision.Lease)
+		dr.Directory.SetProblem(nil)
+		written, err := dr.Directory.Authority.WriteLease(ctx, decision.Lease)
 		if err == nil && written {
-			err = k.mirror(ctx)
+			err = dr.mirror(ctx)
 		}
-		if _, spec := k.spec.Read(); err == nil && written && spec.Text != "" {
-			err = rollout.MirrorSpec(ctx, k.Directory.Authority, spec)
+		if _, spec := dr.spec.Read(); err == nil && written && spec.Text != "" {
+			err = rollout.MirrorSpec(ctx, dr.Directory.Authority, spec)
 		}
 		if err != nil {
-			k.Log.Warn("keeping the records of members in Kubernetes", "error", err)
+			dr.Log.Warn("cannot mirror member records to Kubernetes", "error", err)
 		}
 	case plan.LeaseTake:
-		k.Directory.SetProblem(errors.New(decision.Why))
-		written, err := k.take(ctx, decision.Lease)
+		dr.Directory.SetProblem(errors.New(decision.Why))
+		written, err := dr.takeLease(ctx, decision.Lease)
 		if err != nil {
-			k.Directory.SetProblem(err)
+			dr.Directory.SetProblem(err)
 		}
 		if written {
-			k.Directory.ObserveGeneration(decision.Lease.Generation)
+			dr.Directory.ObserveGeneration(decision.Lease.Generation)
 			return next, true
 		}
 	default:
-		k.Directory.SetProblem(errors.New(decision.Why))
+		dr.Directory.SetProblem(errors.New(decision.Why))
 	}
 	return run, false
 }
 
-// take swaps the Lease for the next generation; false without an error says that
-// another was faster, which the next look shows. A server that was removed, and
-// whose Kubernetes nobody stopped, takes none: nobody would join it.
-func (k *DirectoryRunner) take(ctx context.Context, l plan.Lease) (bool, error) {
-	kept, err := k.Directory.Authority.Mirrored(ctx)
+// takeLease updates the Lease to the next generation. It returns false without an error if another
+// control plane won the race, which the next poll will show. A removed server whose Kubernetes
+// components are still running never takes the Lease, because no other server would join its
+// directory.
+func (dr *DirectoryRunner) takeLease(ctx context.Context, l plan.Lease) (bool, error) {
+	mirrored, err := dr.Directory.Authority.Mirrored(ctx)
 	if err != nil {
 		return false, err
 	}
-	if slices.ContainsFunc(kept, func(r member.Record) bool { return r.Inst == k.Self.Inst && r.Removed }) {
-		return false, errors.New("this server was removed from the cluster, so it does not rebuild the directory: run kubeadm reset here and power it off, or reinstall it")
+	if slices.ContainsFunc(mirrored, func(r member.Record) bool { return r.Inst == dr.Self.Inst && r.Removed }) {
+		return false, errors.New("cannot rebuild the directory: this server was removed from the cluster; run kubeadm reset on it and power it off, or reinstall it")
 	}
-	return k.Directory.Authority.WriteLease(ctx, l)
+	return dr.Directory.Authority.WriteLease(ctx, l)
 }
 
-// see is what this control plane knows now.
-func (k *DirectoryRunner) see(ctx context.Context, run seam.DirectoryRun) (plan.LeaseView, error) {
-	s := plan.LeaseView{Inst: k.Self.Inst, Own: run.Directory, Answers: k.Directory.Available.Load()}
-	err := k.kubernetes.Healthy(ctx)
+// leaseView returns this control plane's current view of the Lease and of its own directory.
+func (dr *DirectoryRunner) leaseView(ctx context.Context, run seam.DirectoryRun) (plan.LeaseView, error) {
+	s := plan.LeaseView{Inst: dr.Self.Inst, Own: run.Directory, Answers: dr.Directory.Available.Load()}
+	err := dr.kubernetes.Healthy(ctx)
 	if err == nil {
-		s.Lease, s.Found, err = k.Directory.Authority.Lease(ctx)
+		s.Lease, s.Found, err = dr.Directory.Authority.Lease(ctx)
 	}
 	if err != nil {
-		return s, fmt.Errorf("this server's directory does not answer, and its API server does not say which generation is the current one: %w", err)
+		return s, fmt.Errorf("the local directory is unavailable, and the current generation cannot be read from the local API server: %w", err)
 	}
 	return s, nil
 }
 
-// answersElsewhere asks the other control planes for their directories.
-func (k *DirectoryRunner) answersElsewhere(ctx context.Context, d election.Decree) string {
+// findServingPeer returns the address of another control plane whose directory responds, or "".
+func (dr *DirectoryRunner) findServingPeer(ctx context.Context, d election.Decree) string {
 	who := ""
-	err := k.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
-		_, err := k.Fabric.Calls.Members(ctx, p)
+	err := dr.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
+		_, err := dr.Fabric.Calls.Members(ctx, p)
 		if err == nil {
 			who = p.Address.String()
 		}
 		return err
 	})
 	if err != nil {
-		k.Log.Debug("asking the other control planes for their directories", "error", err)
+		dr.Log.Debug("cannot query the directory on other control planes", "error", err)
 	}
 	return who
 }
 
-// askGeneration is for a control plane that is on its way into Kubernetes, and so
-// cannot read the Lease: others tell it which generation stands. It returns how
-// long to wait then.
-func (k *DirectoryRunner) askGeneration(ctx context.Context, d election.Decree) time.Duration {
-	if k.Directory.Available.Load() || d.Mine || k.Fence.Decree().Phase != election.PhaseSealed {
-		return firstLookEvery
+// fetchGeneration learns the current generation from other control planes. It is used while this
+// server is still joining Kubernetes and cannot read the Lease. It returns the delay until the next
+// poll.
+func (dr *DirectoryRunner) fetchGeneration(ctx context.Context, d election.Decree) time.Duration {
+	if dr.Directory.Available.Load() || d.Mine || dr.Fence.Decree().Phase != election.PhaseSealed {
+		return initialPollInterval
 	}
-	if err := k.Registration.ClaimAgain(ctx, d); err != nil {
-		k.Log.Debug("asking which generation of the directory stands", "error", err)
+	if err := dr.Registration.ClaimAgain(ctx, d); err != nil {
+		dr.Log.Debug("cannot get the current directory generation", "error", err)
 	}
 	return plan.LeaseEvery
 }
 
-// mirror keeps in Kubernetes what the directory would be made again from, and
-// brings in what only Kubernetes knows: a server that joined through an older
-// generation a moment before that was given up.
-func (k *DirectoryRunner) mirror(ctx context.Context) error {
-	records, err := k.Directory.DB.Records(ctx)
+// mirror copies the member records to Kubernetes, so that a lost directory can be rebuilt from them.
+// It also imports records that exist only in Kubernetes, such as that of a server that joined through
+// an older generation just before it was abandoned.
+func (dr *DirectoryRunner) mirror(ctx context.Context) error {
+	records, err := dr.Directory.DB.Records(ctx)
 	if err != nil {
 		return err
 	}
-	kept, err := k.Directory.Authority.Mirrored(ctx)
+	mirrored, err := dr.Directory.Authority.Mirrored(ctx)
 	if err != nil {
 		return err
 	}
-	missing, changed := compareRecords(records, kept)
+	missing, changed := compareRecords(records, mirrored)
 	var gone []string
 	if len(missing) > 0 {
-		if err := k.Directory.DB.Restore(ctx, missing); err != nil {
+		if err := dr.Directory.DB.Restore(ctx, missing); err != nil {
 			return err
 		}
-		if records, err = k.Directory.DB.Records(ctx); err != nil {
+		if records, err = dr.Directory.DB.Records(ctx); err != nil {
 			return err
 		}
-		// What it did not take, it decided otherwise: another has that name.
-		missing, changed = compareRecords(records, kept)
+		// A record that is still missing was rejected because another member has its name.
+		missing, changed = compareRecords(records, mirrored)
 		for _, r := range missing {
 			gone = append(gone, r.Inst)
 		}
@@ -304,33 +307,33 @@ func (k *DirectoryRunner) mirror(ctx context.Context) error {
 	if len(changed) == 0 && len(gone) == 0 {
 		return nil
 	}
-	k.Log.Info("keeping the records of members in Kubernetes", "written", len(changed), "removed", len(gone))
-	return k.Directory.Authority.Mirror(ctx, changed, gone...)
+	dr.Log.Info("mirroring member records to Kubernetes", "written", len(changed), "removed", len(gone))
+	return dr.Directory.Authority.Mirror(ctx, changed, gone...)
 }
 
-// recordSelf writes this control plane's own record, if Kubernetes has none.
-func (k *DirectoryRunner) recordSelf(ctx context.Context) error {
-	kept, err := k.Directory.Authority.Mirrored(ctx)
+// recordSelf writes this control plane's record to Kubernetes, unless one exists.
+func (dr *DirectoryRunner) recordSelf(ctx context.Context) error {
+	mirrored, err := dr.Directory.Authority.Mirrored(ctx)
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(kept, func(r member.Record) bool { return r.Inst == k.Self.Inst }) {
+	if slices.ContainsFunc(mirrored, func(r member.Record) bool { return r.Inst == dr.Self.Inst }) {
 		return nil
 	}
-	key, err := k.Registration.KeyHash()
+	key, err := dr.Registration.KeyHash()
 	if err != nil {
 		return err
 	}
-	return k.Directory.Authority.Mirror(ctx, []member.Record{{
-		Inst: k.Self.Inst, HW: k.Self.HW, Name: k.Self.Node.Name, Address: k.Self.Node.Private, Role: member.ControlPlane, Key: key,
+	return dr.Directory.Authority.Mirror(ctx, []member.Record{{
+		Inst: dr.Self.Inst, HW: dr.Self.HW, Name: dr.Self.Node.Name, Address: dr.Self.Node.Private, Role: member.ControlPlane, Key: key,
 	}})
 }
 
-// compareRecords says what the directory lacks of the records that Kubernetes
-// keeps, and which records Kubernetes lacks or has otherwise.
-func compareRecords(directory, kept []member.Record) (missing, changed []member.Record) {
+// compareRecords returns the mirrored records that are missing from the directory, and the directory's
+// records that are absent or different in Kubernetes.
+func compareRecords(directory, mirrored []member.Record) (missing, changed []member.Record) {
 	known, insts := map[string]member.Record{}, map[string]bool{}
-	for _, r := range kept {
+	for _, r := range mirrored {
 		r.Phase = ""
 		known[r.Inst] = r
 	}
@@ -343,7 +346,7 @@ func compareRecords(directory, kept []member.Record) (missing, changed []member.
 			changed = append(changed, r)
 		}
 	}
-	for _, r := range kept {
+	for _, r := range mirrored {
 		if !insts[r.Inst] {
 			missing = append(missing, r)
 		}

@@ -16,20 +16,19 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// spreadPatience is how long a server waits for one behind another switch to ask
-// for its place among the control planes. Those that were powered on together ask
-// within a second.
-const spreadPatience = 20 * time.Second
+// spreadTimeout is how long a claim is deferred in favour of servers behind other switches. Servers
+// that were powered on together claim their roles within a second of each other.
+const spreadTimeout = 20 * time.Second
 
-// claimOrder lets one claim at a time decide, and remembers who gives way since when.
+// claimOrder serialises control plane claims, and records when each claim was first deferred.
 type claimOrder struct {
 	sync.Mutex
 	since map[string]time.Time // by instance
 }
 
-// giveWay returns why a server that may become a control plane has to ask again
-// later, nil when it need not. rows are those of the directory.
-func (s *roleServer) giveWay(c member.Claim, rows []member.Member) error {
+// deferClaim returns an error if an eligible server must retry its claim later, so that control planes
+// are spread across switches. rows are the members in the directory.
+func (s *RoleServer) deferClaim(c member.Claim, rows []member.Member) error {
 	placed := map[string]bool{}
 	for _, r := range rows {
 		if r.Inst == c.Inst {
@@ -37,24 +36,24 @@ func (s *roleServer) giveWay(c member.Claim, rows []member.Member) error {
 		}
 		placed[r.Inst] = true
 	}
-	var seek applicants
+	var pending candidates
 	var taken []string
-	behind := map[string]string{} // switches of those in sight
+	switchOf := map[string]string{} // of the reachable peers, by instance
 	for _, p := range s.Fabric.Gossip.Peers() {
-		behind[p.Inst] = p.Switch
+		switchOf[p.Inst] = p.Switch
 		if p.Eligible && !p.Joining && !placed[p.Inst] && p.Inst != c.Inst {
-			seek.Others = append(seek.Others, p.Switch)
+			pending.Others = append(pending.Others, p.Switch)
 		}
 	}
-	seek.Asking = behind[c.Inst]
+	pending.Asking = switchOf[c.Inst]
 	free := s.Cluster.Spec.Servers.ControlPlanes
 	for _, r := range rows {
 		if r.Role == member.ControlPlane {
 			free--
-			taken = append(taken, behind[r.Inst])
+			taken = append(taken, switchOf[r.Inst])
 		}
 	}
-	if !waitsForOtherSwitch(seek, taken, free) {
+	if !waitsForOtherSwitch(pending, taken, free) {
 		return nil
 	}
 	now := s.Now()
@@ -66,21 +65,21 @@ func (s *roleServer) giveWay(c member.Claim, rows []member.Member) error {
 		first = now
 		s.claims.since[c.Inst] = now
 	}
-	left := spreadPatience - now.Sub(first)
+	left := spreadTimeout - now.Sub(first)
 	if left <= 0 {
-		s.Log.Info("the servers behind other switches do not ask; the place is given all the same", "to", c.Name)
+		s.Log.Info("timed out waiting for servers behind other switches; assigning the control plane role anyway", "to", c.Name)
 		return nil
 	}
-	return fmt.Errorf("%s may become a control plane, but servers behind other switches come first, so that no switch takes down all control planes; if they do not ask, it gets a role within %s: %w",
+	return fmt.Errorf("%s is eligible as a control plane, but servers behind other switches have priority, so that one switch failure cannot take down all control planes; it will get a role within %s: %w",
 		c.Name, left.Round(time.Second), agent.ErrNotReady)
 }
 
-// EligibleProblems say why this server is not what it could have been.
-func (s *roleServer) EligibleProblems(status member.Status) []string {
+// EligibleProblems explains why this server is not becoming a control plane.
+func (s *RoleServer) EligibleProblems(status member.Status) []string {
 	servers := s.Cluster.Spec.Servers
 	if s.Self.Eligible {
 		if status.Role == member.Worker && status.Phase != member.Ready && !s.Joining() {
-			return []string{fmt.Sprintf("this server may become a control plane, but there are already %d: it becomes a worker", servers.ControlPlanes)}
+			return []string{fmt.Sprintf("this server is eligible as a control plane, but the cluster already has %d, so it will join as a worker", servers.ControlPlanes)}
 		}
 		return nil
 	}
@@ -93,9 +92,9 @@ func (s *roleServer) EligibleProblems(status member.Status) []string {
 	return []string{whyNotEligible(servers.Eligible, s.Self.Device)}
 }
 
-// MissingControlPlanes is a line for the places of control planes that nobody in sight may take,
-// in a cluster that has formed.
-func MissingControlPlanes(spec cluster.Spec, rows []member.Member, inSight []seam.Peer) []member.Status {
+// MissingControlPlanes returns a status entry if a formed cluster has too few control planes and no
+// reachable server is eligible to become one.
+func MissingControlPlanes(spec cluster.Spec, rows []member.Member, reachable []seam.Peer) []member.Status {
 	placed, have := map[string]bool{}, 0
 	for _, r := range rows {
 		placed[r.Inst] = true
@@ -103,49 +102,48 @@ func MissingControlPlanes(spec cluster.Spec, rows []member.Member, inSight []sea
 			have++
 		}
 	}
-	for _, p := range inSight {
+	for _, p := range reachable {
 		if p.Eligible && !placed[p.Inst] {
-			return nil // it asks, or will
+			return nil // this peer is claiming a role, or soon will
 		}
 	}
 	k := spec.Servers.ControlPlanes
 	if have >= k {
 		return nil
 	}
-	return []member.Status{{Problem: fmt.Sprintf("%d of %d control planes: no other visible server may become one; %s; boot such a server, and it becomes a control plane",
+	return []member.Status{{Problem: fmt.Sprintf("%d of %d control planes: no other reachable server is eligible; %s; boot a matching server to add a control plane",
 		have, k, plan.WhoIsEligible(spec.Servers.Eligible))}}
 }
 
-// whyNotEligible says what a server lacks to become a control plane.
+// whyNotEligible explains why spec.servers.eligible does not select a server.
 func whyNotEligible(e cluster.Eligible, d device.Device) string {
-	has := "and its hostname is " + d.Hostname
+	has := "but this server's hostname is " + d.Hostname
 	switch {
 	case e.None:
-		has = "because its user-data is a worker's"
+		has = "because this server has worker user-data"
 	case e.Tag != "" && len(d.Tags) == 0:
-		has = "and it has no tags"
+		has = "but this server has no tags"
 	case e.Tag != "":
-		has = "and its tags are " + strings.Join(d.Tags, ", ")
+		has = "but this server's tags are " + strings.Join(d.Tags, ", ")
 	}
-	return fmt.Sprintf("this server may not become a control plane: %s, %s", plan.WhoIsEligible(e), has)
+	return fmt.Sprintf("not eligible as a control plane: %s, %s", plan.WhoIsEligible(e), has)
 }
 
-// applicants are the servers that may become control planes and have no place yet, as
-// the one that gives places sees them: switches, empty where unknown.
-type applicants struct {
-	Asking string   // the switch of the server that asks now
-	Others []string // those of the others in sight
+// candidates are the eligible servers that have no role yet. Each is represented by its switch, or by
+// "" if the switch is unknown.
+type candidates struct {
+	Asking string   // the switch of the server that is claiming a role
+	Others []string // the switches of the other reachable candidates
 }
 
-// waitsForOtherSwitch says whether a server that asks for a place among the control planes
-// should wait for one behind another switch, so that the loss of a switch takes as
-// few control planes as possible. taken are the switches of those that have a place,
-// free is how many places are left.
+// waitsForOtherSwitch reports whether a candidate should wait for one behind another switch, so that a
+// switch failure affects as few control planes as possible. taken lists the switches of the existing
+// control planes, and free is the number of unfilled slots.
 //
-// The places are given as if all asked at once, each to a switch with the fewest;
-// among equals the one that asks comes first. Servers behind unknown switches neither
-// give way nor are waited for.
-func waitsForOtherSwitch(s applicants, taken []string, free int) bool {
+// Slots are assigned as if all candidates had claimed at the same time: each goes to the switch with
+// the fewest control planes, and the requesting server wins ties. Servers behind an unknown switch are
+// never deferred or waited for.
+func waitsForOtherSwitch(s candidates, taken []string, free int) bool {
 	if s.Asking == "" || free <= 0 {
 		return false
 	}

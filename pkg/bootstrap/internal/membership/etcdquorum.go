@@ -10,12 +10,13 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// EtcdFull is what to do about an etcd whose database is full: it takes no writes then,
-// whoever is on.
-const EtcdFull = "etcd's database is full (alarm NOSPACE), and Kubernetes accepts no changes: free space as described in docs/runbook.md, under \"etcd is full\""
+// EtcdFull is the value of Status.Waiting while the etcd database is full. etcd then rejects writes,
+// however many members are running.
+const EtcdFull = "free space in etcd: the database is full (alarm NOSPACE), so Kubernetes cannot accept changes; see docs/runbook.md, under \"etcd is full\""
 
-// EtcdQuorumLost says that too few members of etcd answer for a majority, and whom to power on;
-// "" when that is not so. The API servers answer nothing then, not even who is missing.
+// EtcdQuorumLost returns a value for Status.Waiting that names the servers to power on if etcd has
+// lost quorum, and "" otherwise. Without quorum, the API servers cannot even report which members are
+// down.
 func EtcdQuorumLost(members []plan.EtcdMember) string {
 	voters := 0
 	var off []string
@@ -29,27 +30,27 @@ func EtcdQuorumLost(members []plan.EtcdMember) string {
 		}
 	}
 	if on, need := voters-len(off), voters/2+1; on < need {
-		return fmt.Sprintf("etcd to have a majority: %d of %d members answer, and %d are needed; power on %s", on, voters, need, strings.Join(off, ", "))
+		return fmt.Sprintf("etcd quorum: %d of %d members responding, %d required; power on %s", on, voters, need, strings.Join(off, ", "))
 	}
 	return ""
 }
 
-// errEtcdQuorum says that etcd would lose its majority without a member.
-var errEtcdQuorum = errors.New("etcd keeps it")
+// errEtcdQuorum means that a member cannot be removed without putting etcd's quorum at risk.
+var errEtcdQuorum = errors.New("cannot remove the etcd member")
 
-// staleLearners are all learners but that of the node whose turn it is to join. etcd
-// allows one learner at a time: these belong to servers that lost their turn, and
-// would block the next join forever. They have no vote, so removing them is safe.
+// staleLearners returns all learners except that of the node that holds the join turn. They belong to
+// servers that lost their turn, and would block all further joins because etcd allows only one learner
+// at a time. Learners do not vote, so removing them is safe.
 func staleLearners(members []plan.EtcdMember, name string, address netip.Addr) []plan.EtcdMember {
 	return slices.DeleteFunc(slices.Clone(members), func(x plan.EtcdMember) bool { return !x.Learner || x.Name == name || x.Address == address })
 }
 
-// etcdWithout finds the member of a node by name, or by address where it never
-// started, and says with how many voters etcd goes on without it. found is false
-// when there is none. An error wraps errEtcdQuorum.
+// etcdWithout finds a node's etcd member by name, or by address if it never started, and returns the
+// number of voters that would remain without it. found is false if the node has no member. Any error
+// wraps errEtcdQuorum.
 func etcdWithout(members []plan.EtcdMember, name string, address netip.Addr) (m plan.EtcdMember, voters int, found bool, err error) {
 	healthy, full := 0, false
-	var ill []string
+	var unhealthy []string
 	for _, x := range members {
 		full = full || x.Full
 		if x.Name == name || x.Name == "" && x.Address == address {
@@ -63,18 +64,18 @@ func etcdWithout(members []plan.EtcdMember, name string, address netip.Addr) (m 
 		if x.Healthy {
 			healthy++
 		} else {
-			ill = append(ill, x.Name)
+			unhealthy = append(unhealthy, x.Name)
 		}
 	}
 	switch need := voters/2 + 1; {
 	case !found || m.Learner:
 		return m, voters, found, nil
 	case voters == 0:
-		err = fmt.Errorf("%w: %s is the only member that votes", errEtcdQuorum, name)
+		err = fmt.Errorf("%w: %s is the only voting member", errEtcdQuorum, name)
 	case full:
-		err = fmt.Errorf("%w: %s", errEtcdQuorum, EtcdFull)
+		err = fmt.Errorf("%w: the etcd database is full (alarm NOSPACE); free up space first, as described in docs/runbook.md, under \"etcd is full\"", errEtcdQuorum)
 	case healthy < need:
-		err = fmt.Errorf("%w: without %s it has %d voters, of which %d are healthy and %d are needed; start first: %s", errEtcdQuorum, name, voters, healthy, need, strings.Join(ill, ", "))
+		err = fmt.Errorf("%w: without %s, etcd would lose quorum (%d voters, %d healthy, %d required); start %s first", errEtcdQuorum, name, voters, healthy, need, strings.Join(unhealthy, ", "))
 	}
 	return m, voters, found, err
 }

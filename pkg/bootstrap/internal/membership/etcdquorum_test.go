@@ -27,13 +27,13 @@ func TestLeaveEtcd(t *testing.T) {
 		{"one of three, dead", []plan.EtcdMember{up(1, "cp1"), up(2, "cp2"), down(3, "cp3")}, 3, 2, ""},
 		{"one of three, alive", []plan.EtcdMember{up(1, "cp1"), up(2, "cp2"), up(3, "cp3")}, 3, 2, ""},
 		{"one of two", []plan.EtcdMember{up(1, "cp1"), up(3, "cp3")}, 3, 1, ""},
-		{"the only one", []plan.EtcdMember{up(3, "cp3")}, 3, 0, "the only member that votes"},
-		{"another of three is off", []plan.EtcdMember{up(1, "cp1"), down(2, "cp2"), up(3, "cp3")}, 3, 2, "1 are healthy and 2 are needed; start first: cp2"},
+		{"the only one", []plan.EtcdMember{up(3, "cp3")}, 3, 0, "the only voting member"},
+		{"another of three is off", []plan.EtcdMember{up(1, "cp1"), down(2, "cp2"), up(3, "cp3")}, 3, 2, "(2 voters, 1 healthy, 2 required); start cp2 first"},
 		{"another of five is off", []plan.EtcdMember{up(1, "cp1"), down(2, "cp2"), down(3, "cp3"), up(4, "cp4"), up(5, "cp5")}, 3, 4, ""},
 		{"no space on any", []plan.EtcdMember{full(1, "cp1"), full(2, "cp2"), full(3, "cp3")}, 3, 2, "is full (alarm NOSPACE)"},
 		{"no space, and it is off", []plan.EtcdMember{full(1, "cp1"), full(2, "cp2"), down(3, "cp3")}, 3, 2, "is full (alarm NOSPACE)"},
 		{"a learner", []plan.EtcdMember{up(1, "cp1"), {ID: 3, Name: "cp3", Learner: true}}, 3, 1, ""},
-		{"another learner counts for nothing", []plan.EtcdMember{{ID: 1, Name: "cp1", Learner: true, Healthy: true}, up(3, "cp3")}, 3, 0, "the only member that votes"},
+		{"another learner does not count", []plan.EtcdMember{{ID: 1, Name: "cp1", Learner: true, Healthy: true}, up(3, "cp3")}, 3, 0, "the only voting member"},
 		{"never started", []plan.EtcdMember{up(1, "cp1"), {ID: 3, Address: at("10.0.0.3"), Learner: true}}, 3, 1, ""},
 		{"another that never started", []plan.EtcdMember{up(1, "cp1"), {ID: 3, Address: at("10.0.0.4"), Learner: true}}, 0, 1, ""},
 		{"gone already", []plan.EtcdMember{up(1, "cp1"), up(2, "cp2")}, 0, 2, ""},
@@ -50,7 +50,7 @@ func TestLeaveEtcd(t *testing.T) {
 	}
 }
 
-func TestOtherLearners(t *testing.T) {
+func TestStaleLearners(t *testing.T) {
 	at := netip.MustParseAddr
 	members := []plan.EtcdMember{
 		{ID: 1, Name: "cp1", Address: at("10.0.0.1")},
@@ -62,7 +62,7 @@ func TestOtherLearners(t *testing.T) {
 		want          []uint64
 	}{
 		{"cp4", "10.0.0.4", []uint64{2, 3}},
-		{"cp2", "10.0.0.2", []uint64{3}}, // its own, from an earlier attempt
+		{"cp2", "10.0.0.2", []uint64{3}}, // keeps its own learner from an earlier attempt
 		{"cp3", "10.0.0.9", []uint64{2}},
 		{"cp1", "10.0.0.1", []uint64{2, 3}},
 	} {
@@ -76,16 +76,16 @@ func TestOtherLearners(t *testing.T) {
 	}
 }
 
-func TestEtcdLost(t *testing.T) {
+func TestEtcdQuorumLost(t *testing.T) {
 	on, off := plan.EtcdMember{Name: "cp1", Answers: true}, func(name string) plan.EtcdMember { return plan.EtcdMember{Name: name} }
 	for _, c := range []struct {
 		name    string
 		members []plan.EtcdMember
 		want    string
 	}{
-		{"two of three off", []plan.EtcdMember{on, off("cp2"), off("cp3")}, "etcd to have a majority: 1 of 3 members answer, and 2 are needed; power on cp2, cp3"},
+		{"two of three off", []plan.EtcdMember{on, off("cp2"), off("cp3")}, "etcd quorum: 1 of 3 members responding, 2 required; power on cp2, cp3"},
 		{"one of three off", []plan.EtcdMember{on, on, off("cp3")}, ""},
-		{"one of two off", []plan.EtcdMember{on, off("cp2")}, "etcd to have a majority: 1 of 2 members answer, and 2 are needed; power on cp2"},
+		{"one of two off", []plan.EtcdMember{on, off("cp2")}, "etcd quorum: 1 of 2 members responding, 2 required; power on cp2"},
 		{"a learner is off", []plan.EtcdMember{on, {Name: "cp2", Learner: true}}, ""},
 		{"alone", []plan.EtcdMember{on}, ""},
 	} {

@@ -13,7 +13,8 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 )
 
-// refusing is a control plane whose API server refuses its agent, and says when.
+// refusing is a control plane whose API server rejects the agent with an error that contains the
+// current time.
 type refusing struct{ seam.Kubernetes }
 
 func (refusing) Joined() bool { return true }
@@ -21,8 +22,8 @@ func (refusing) ApproveJoins(context.Context) error {
 	return fmt.Errorf("x509: certificate has expired or is not yet valid: current time %s is after 1999-12-31T00:00:00Z", time.Now().Format(time.RFC3339))
 }
 
-// An API server may refuse for hours, twice a second.
-func TestRefusedApprovalIsSaidOnce(t *testing.T) {
+// An API server may reject the agent twice a second for hours.
+func TestRefusedApprovalIsLoggedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

@@ -17,55 +17,57 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Steps in the journal (docs/formats.md): an operator ordered this server to leave,
-// and it has left. Both outlive reboots; bootstrap reset takes them away.
+// Journal steps (docs/formats.md) which record that an operator ordered this server to leave, and that
+// it has left. Both persist across reboots until bootstrap reset removes them.
 const (
 	StepLeaving = "leaving"
 	StepLeft    = "left"
 )
 
-// ErrLeft ends the run of a server that has left; systemd starts the agent again,
-// which then only says so.
-var ErrLeft = errors.New("this server has left the cluster: the agent starts again, to say so and nothing else")
+// ErrLeft ends the agent's run once this server has left. systemd restarts the agent, which then only
+// reports that state.
+var ErrLeft = errors.New("this server has left the cluster; restarting the agent to report status only")
 
-// LeftMessage is what a server that has left says.
-const LeftMessage = "nothing: it has left the cluster, and stays out; to bring it back as a new server run bootstrap reset --yes and reboot"
+// LeftMessage is the value of Status.Waiting on a server that has left.
+const LeftMessage = "nothing: this server has left the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 
-// LeaveOrder is what an operator orders a server that shall leave.
+// LeaveOrder is the step that bootstrap leave requests from the agent.
 type LeaveOrder string
 
-// Orders.
+// Values of LeaveOrder.
 const (
-	OrderDrain LeaveOrder = "drain" // one round: what is returned is still there
-	OrderLeave LeaveOrder = "leave" // do not come back
+	OrderDrain LeaveOrder = "drain" // run one drain round and return the remaining pods
+	OrderLeave LeaveOrder = "leave" // leave the cluster permanently
 )
 
-// Leaver takes this server out of its cluster, by an operator's order.
+// Leaver removes this server from its cluster at an operator's request.
 type Leaver struct {
 	*session.Session
-	journal  seam.Journal
-	kubeadm  nodeResetter
-	removals *Remover
-	ips      addressWithdrawer
-	ordered  chan struct{} // closed when an operator ordered it
-	order    func()        // closes it
-	endDuty  func()
+	journal             seam.Journal
+	kubeadm             nodeResetter
+	removals            *Remover
+	ips                 addressWithdrawer
+	ordered             chan struct{} // closed when an operator orders this server to leave
+	order               func()        // closes ordered
+	cancelMemberContext func()
 
 	drainMu   sync.Mutex
-	progress  drain.Progress // of the drain that an operator's command is running
+	progress  drain.Progress // of the drain that bootstrap leave is running
 	lastRound time.Time
 }
 
-// OrderedToLeave is closed when an operator has ordered this server to leave.
+// OrderedToLeave returns a channel that is closed when an operator orders this server to leave.
 func (l *Leaver) OrderedToLeave() <-chan struct{} { return l.ordered }
 
-// MemberContext is the context of what runs for a member. It ends when this server has left.
+// MemberContext returns the context for tasks that run only while this server is a member. It is
+// cancelled when the server has left.
 func (l *Leaver) MemberContext(ctx context.Context) context.Context {
-	ctx, l.endDuty = context.WithCancel(ctx)
+	ctx, l.cancelMemberContext = context.WithCancel(ctx)
 	return ctx
 }
 
-// StayOut is all that a server does that has left: it answers on its socket.
+// StayOut reports that this server has left, and blocks until ctx is cancelled. Such a server only
+// serves its local socket.
 func (l *Leaver) StayOut(ctx context.Context) error {
 	l.Board.Enter(member.Left)
 	l.Board.SetWaiting(LeftMessage)
@@ -73,46 +75,45 @@ func (l *Leaver) StayOut(ctx context.Context) error {
 	return nil
 }
 
-// Leaving weighs an operator's order to this server to leave its cluster. With yes it
-// carries out one round of the drain, or begins the rest, which goes on by itself
-// through whatever interrupts it.
+// Leaving describes what leaving the cluster would do. If yes is set, it runs one drain round or
+// starts the remaining steps, which resume automatically after any interruption.
 func (l *Leaver) Leaving(ctx context.Context, yes bool, order LeaveOrder) ([]string, error) {
 	switch {
 	case order != OrderDrain && order != OrderLeave:
-		return nil, fmt.Errorf("the order %q to a server that leaves is neither %s nor %s: run the bootstrap that the agent is", order, OrderDrain, OrderLeave)
+		return nil, fmt.Errorf("invalid leave order %q: must be %s or %s; use the same bootstrap version as the running agent", order, OrderDrain, OrderLeave)
 	case !l.Connected.Load() && !l.journal.Done(StepLeft):
-		return nil, fmt.Errorf("this server still starts: %w", agent.ErrNotReady)
+		return nil, fmt.Errorf("the agent is still starting: %w", agent.ErrNotReady)
 	case l.journal.Done(StepLeft):
 		return []string{"This server has already left."}, nil
 	case l.journal.Done(StepLeaving):
-		return []string{"This server is already leaving, and continues automatically; bootstrap status shows the progress."}, nil
+		return []string{"This server is already leaving and will continue automatically. Run bootstrap status to see the progress."}, nil
 	case l.Board.Read().Phase == member.Stopped:
-		return nil, fmt.Errorf("%w: this server stopped for good, and nothing would go on here; bootstrap status says why; on another control plane, with this one off: bootstrap replace", agent.ErrRefused)
+		return nil, fmt.Errorf("%w: this server has stopped with a permanent error and cannot leave (see bootstrap status); power it off and run bootstrap replace on another control plane", agent.ErrRefused)
 	case !l.HasNode():
-		return nil, fmt.Errorf("%w: this server is no node of the cluster yet, so there is nothing to leave; to take it away run bootstrap reset --yes", agent.ErrRefused)
+		return nil, fmt.Errorf("%w: this server has not joined the cluster yet; to remove it, run bootstrap reset --yes", agent.ErrRefused)
 	}
-	weighed, err := l.askOthers(ctx, agent.LeaveWeigh)
+	dryRun, err := l.requestStep(ctx, agent.LeaveWeigh)
 	if err != nil {
-		return nil, l.onlyOne(ctx, err)
+		return nil, l.explainLeaveError(ctx, err)
 	}
 	if !yes {
-		l.restartDrain() // every run of the command begins with a dry run
-		return weighed.Told, nil
+		l.restartDrain() // every run of the command starts with a dry run
+		return dryRun.Told, nil
 	}
 	if order == OrderDrain {
 		return l.DrainRound(ctx)
 	}
-	l.Log.Warn("an operator's act", "act", "leave")
+	l.Log.Warn("operator command", "act", "leave")
 	if err := l.journal.Finish(StepLeaving); err != nil {
 		return nil, err
 	}
 	l.order()
-	return weighed.Told, nil
+	return dryRun.Told, nil
 }
 
-// drainAbandoned is the pause after which a round belongs to a new drain: the node may have
-// been uncordoned meanwhile.
-const drainAbandoned = time.Minute
+// drainIdleTimeout is the idle time after which a round starts a new drain, because the node may have
+// been uncordoned in the meantime.
+const drainIdleTimeout = time.Minute
 
 func (l *Leaver) restartDrain() {
 	l.drainMu.Lock()
@@ -120,12 +121,12 @@ func (l *Leaver) restartDrain() {
 	l.progress = drain.Progress{}
 }
 
-// DrainRound does one round of an operator's drain, and names the pods that are left. The
-// command has the timeout.
+// DrainRound runs one round of an operator's drain and returns the remaining pods. The command
+// enforces the timeout.
 func (l *Leaver) DrainRound(ctx context.Context) ([]string, error) {
 	l.drainMu.Lock()
 	defer l.drainMu.Unlock()
-	if l.progress.Done() || l.Now().Sub(l.lastRound) > drainAbandoned {
+	if l.progress.Done() || l.Now().Sub(l.lastRound) > drainIdleTimeout {
 		l.progress = drain.Progress{}
 	}
 	caller := drain.Caller{Session: l.Session,
@@ -134,36 +135,37 @@ func (l *Leaver) DrainRound(ctx context.Context) ([]string, error) {
 			return reply.Drain, err != nil && strings.Contains(err.Error(), unknownLeaveStep), err
 		},
 		EvictAll: func(ctx context.Context) ([]string, error) {
-			reply, err := l.askOthers(ctx, agent.LeaveDrain)
+			reply, err := l.requestStep(ctx, agent.LeaveDrain)
 			return reply.Pods, err
 		},
 	}
 	err := caller.Advance(ctx, &l.progress, func() {})
 	l.lastRound = l.Now()
-	return append([]string{}, l.progress.Left()...), err // [] in JSON when none is left, not null
+	return append([]string{}, l.progress.Left()...), err // encode an empty list as [], not null
 }
 
-// onlyOne says why nobody else takes this server out, where it is the last.
-func (l *Leaver) onlyOne(ctx context.Context, err error) error {
+// explainLeaveError explains why no other control plane accepted the request: this server is the only
+// one, or the others are unreachable.
+func (l *Leaver) explainLeaveError(ctx context.Context, err error) error {
 	if errors.Is(err, agent.ErrRefused) {
 		return err
 	}
-	rows, looked := l.Directory.Members(ctx)
+	rows, listErr := l.Directory.Members(ctx)
 	planes := 0
 	for _, m := range rows {
 		if m.Role == member.ControlPlane {
 			planes++
 		}
 	}
-	if looked == nil && planes == 1 && l.Board.Read().Role == member.ControlPlane {
-		return fmt.Errorf("%w: this server is the only control plane, without it there is no cluster; to destroy the cluster: bootstrap reset --force", agent.ErrRefused)
+	if listErr == nil && planes == 1 && l.Board.Read().Role == member.ControlPlane {
+		return fmt.Errorf("%w: this server is the only control plane and cannot leave; to destroy the cluster, run bootstrap reset --force", agent.ErrRefused)
 	}
-	return fmt.Errorf("no other control plane answers, and one of them must take this server out: start one, or let its agents' port through: %w: %w", err, agent.ErrNotReady)
+	return fmt.Errorf("no other control plane is reachable to remove this server; start one, or allow traffic to its agent port: %w: %w", err, agent.ErrNotReady)
 }
 
-// askOthers asks the other control planes for a step of this server's leave. What one
-// refuses the others would refuse.
-func (l *Leaver) askOthers(ctx context.Context, step agent.LeaveStep) (agent.LeaveReply, error) {
+// requestStep asks another control plane to run one step of this server's removal. A refusal is final,
+// because the other control planes would refuse too.
+func (l *Leaver) requestStep(ctx context.Context, step agent.LeaveStep) (agent.LeaveReply, error) {
 	return l.request(ctx, agent.LeaveRequest{Step: step})
 }
 
@@ -180,37 +182,37 @@ func (l *Leaver) request(ctx context.Context, r agent.LeaveRequest) (agent.Leave
 	return reply, errors.Join(refused, err)
 }
 
-// Run takes this server out of its cluster, and returns when it is. Each step looks
-// first, so a server that was interrupted goes through all of them again.
+// Run removes this server from its cluster. Every step is idempotent, so an interrupted run starts
+// again from the beginning.
 func (l *Leaver) Run(ctx context.Context, d election.Decree, role member.Role) error {
 	l.Board.Enter(member.Leaving)
-	l.ips.Wait() // one that was at it could bring back what is taken away below
+	l.ips.Wait() // a running task could restore the addresses that are withdrawn below
 	if role == member.ControlPlane {
 		l.SetFlags(func(f *seam.Flags) { f.ControlPlane = false })
 		if err := l.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", l.ips.Withdraw); err != nil {
 			return err
 		}
-		if err := l.Board.WaitFor(ctx, "its turn to leave etcd", func(ctx context.Context) error { return l.leaveEtcd(ctx, d) }); err != nil {
+		if err := l.Board.WaitFor(ctx, "this server's turn to leave etcd", func(ctx context.Context) error { return l.leaveEtcd(ctx, d) }); err != nil {
 			return err
 		}
 	}
 	if _, serves := plan.Announces(l.Cluster.Spec, l.Self.Device, false); serves && role == member.Worker {
-		// Before kubeadm reset ends the pods that the routers send to.
-		if err := l.Board.WaitFor(ctx, "the addresses of Services to be withdrawn", l.ips.Withdraw); err != nil {
+		// Withdraw before kubeadm reset stops the pods that receive the traffic.
+		if err := l.Board.WaitFor(ctx, "the Service addresses to be withdrawn", l.ips.Withdraw); err != nil {
 			return err
 		}
 	}
 	if err := l.Board.WaitFor(ctx, "kubeadm reset", l.kubeadm.Reset); err != nil {
 		return err
 	}
-	err := l.Board.WaitFor(ctx, "the other control planes to take this server out", func(ctx context.Context) error {
-		_, err := l.askOthers(ctx, agent.LeaveEnd)
+	err := l.Board.WaitFor(ctx, "another control plane to remove this server", func(ctx context.Context) error {
+		_, err := l.requestStep(ctx, agent.LeaveEnd)
 		return l.unlessRemoved(ctx, d, err)
 	})
 	if err != nil {
 		return err
 	}
-	l.endDuty()
+	l.cancelMemberContext()
 	if err := l.Board.WaitFor(ctx, "the directory to stop", l.Directory.DB.Stop); err != nil {
 		return err
 	}
@@ -221,30 +223,30 @@ func (l *Leaver) Run(ctx context.Context, d election.Decree, role member.Role) e
 	return ErrLeft
 }
 
-// leaveEtcd has another control plane take this server's etcd out. It takes the turn
-// to join for that: etcd's membership changes in one place at a time. The turn ends
-// with this server's row.
+// leaveEtcd asks another control plane to remove this server's etcd member. It acquires the join turn
+// first, which serialises etcd membership changes. The turn is released when this server's row is
+// deleted.
 func (l *Leaver) leaveEtcd(ctx context.Context, d election.Decree) error {
 	_, err := l.Registration.AcquireJoin(ctx, d)
 	if err == nil {
-		_, err = l.askOthers(ctx, agent.LeaveEtcd)
+		_, err = l.requestStep(ctx, agent.LeaveEtcd)
 	}
 	return l.unlessRemoved(ctx, d, err)
 }
 
-// unlessRemoved drops an error when the cluster has removed this server: then it is
-// refused everywhere, and what it asked for is done.
+// unlessRemoved ignores err if the cluster has already removed this server. All its requests are then
+// refused, but their purpose has been achieved.
 func (l *Leaver) unlessRemoved(ctx context.Context, d election.Decree, err error) error {
 	if err == nil {
 		return nil
 	}
-	if removed, asked := l.othersRemoved(ctx, d); asked == nil && removed {
+	if removed, queryErr := l.othersRemoved(ctx, d); queryErr == nil && removed {
 		return nil
 	}
 	return err
 }
 
-// othersRemoved asks another control plane whether the cluster took this server out.
+// othersRemoved asks another control plane whether this server has been removed.
 func (l *Leaver) othersRemoved(ctx context.Context, d election.Decree) (bool, error) {
 	var standing agent.Standing
 	err := l.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
@@ -254,7 +256,7 @@ func (l *Leaver) othersRemoved(ctx context.Context, d election.Decree) (bool, er
 	return standing.Removed, err
 }
 
-// IsRemoved says whether the cluster took this server out.
+// IsRemoved reports whether this server has been removed from the cluster.
 func (l *Leaver) IsRemoved(ctx context.Context, d election.Decree) (bool, error) {
 	if l.Directory.Available.Load() {
 		standing, err := l.removals.Standing(ctx, agent.Caller{Inst: l.Self.Inst})

@@ -12,7 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 )
 
-// Deps are what admitting and removing servers need.
+// Deps are the dependencies for admitting and removing servers.
 type Deps struct {
 	Journal   seam.Journal
 	TPM       seam.TPM
@@ -25,7 +25,7 @@ type Deps struct {
 	Upkeep    *turns.Service
 }
 
-// memberNodes are the members' nodes in Kubernetes.
+// memberNodes manages the members' Node objects.
 type memberNodes interface {
 	drain.PodEvictor
 	NodeAt(ctx context.Context, node string) (netip.Addr, error)
@@ -33,7 +33,7 @@ type memberNodes interface {
 	DeleteNode(ctx context.Context, name string) error
 }
 
-// joinAPI is what a control plane needs to let a server join Kubernetes.
+// joinAPI provides the operations with which a control plane admits a server to Kubernetes.
 type joinAPI interface {
 	seam.Admission
 	Healthy(ctx context.Context) error
@@ -51,15 +51,23 @@ type addressWithdrawer interface {
 	Withdraw(ctx context.Context) error
 }
 
-// Components are the components of this package.
+// Components are the parts of this package that the agent runs or serves.
 type Components struct {
-	Policy    *JoinPolicy
-	Roles     *roleServer
-	Joins     *joinServer
-	Keys      *KeyManager
-	Removals  *Remover
-	Leaver    *Leaver
-	ScaleDown *scaleDown
+	// Policy enforces the join policy and distributes the members' keys.
+	Policy *JoinPolicy
+	// Roles enrols other servers and assigns their roles.
+	Roles *RoleServer
+	// Joins grants the join turn, and issues CA keys and bootstrap tokens.
+	Joins *JoinServer
+	// Keys synchronises and rotates the members' keys.
+	Keys *KeyManager
+	// Removals removes and replaces other members.
+	Removals *Remover
+	// Leaver removes this server from the cluster.
+	Leaver *Leaver
+	// ScaleDown makes this control plane leave when the spec requires fewer.
+	ScaleDown *ScaleDown
+	// Directory runs this control plane's replica of the directory.
 	Directory *DirectoryRunner
 }
 
@@ -71,12 +79,12 @@ func New(s *session.Session, d Deps) Components {
 	leaver.order = sync.OnceFunc(func() { close(leaver.ordered) })
 	return Components{
 		Policy:    policy,
-		Roles:     &roleServer{Session: s, nodes: d.Nodes, removals: remover, door: policy},
-		Joins:     &joinServer{Session: s, etcd: d.Etcd, nodes: d.Nodes, kubernetes: d.Join},
-		Keys:      &KeyManager{Session: s, door: policy, begun: make(chan struct{}, 1)},
+		Roles:     &RoleServer{Session: s, nodes: d.Nodes, removals: remover, policy: policy},
+		Joins:     &JoinServer{Session: s, etcd: d.Etcd, nodes: d.Nodes, kubernetes: d.Join},
+		Keys:      &KeyManager{Session: s, policy: policy, rotationStarted: make(chan struct{}, 1)},
 		Removals:  remover,
 		Leaver:    leaver,
-		ScaleDown: &scaleDown{Session: s, journal: d.Journal, known: d.Spec, leaving: leaver, server: d.Upkeep, drainer: drain.New(s, d.Upkeep)},
+		ScaleDown: &ScaleDown{Session: s, journal: d.Journal, spec: d.Spec, leaver: leaver, upkeep: d.Upkeep, drainer: drain.New(s, d.Upkeep)},
 		Directory: &DirectoryRunner{Session: s, spec: d.Spec, kubernetes: d.Join},
 	}
 }

@@ -16,9 +16,10 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// succeed is for a claim that failed: where a member of the same hardware has the name,
-// which found says, it gives its place to the caller, or err says what keeps it.
-func (rm *Remover) succeed(ctx context.Context, db seam.Directory, from agent.Caller, r agent.RoleRequest) (found bool, err error) {
+// replaceReinstalled handles a failed role claim. found reports whether the name belongs to a member
+// with the same hardware ID. If so, that member is removed to make way for the caller, or err explains
+// what prevents this.
+func (rm *Remover) replaceReinstalled(ctx context.Context, db seam.Directory, from agent.Caller, r agent.RoleRequest) (found bool, err error) {
 	rows, err := db.Members(ctx)
 	if err != nil {
 		return false, err
@@ -34,85 +35,85 @@ func (rm *Remover) succeed(ctx context.Context, db seam.Directory, from agent.Ca
 	}
 	spec := rm.Cluster.Spec.Servers.Replace
 	c := reinstalled{By: spec.By, After: spec.After, Old: old, At: r.Address, From: from.Address}
-	c.Silent, c.InSight = rm.Absences.Silence(old.Inst, rm.Now())
-	if wait := c.waitsFor(); wait != "" { // without a question to etcd
+	c.Absent, c.Reachable = rm.Absences.Silence(old.Inst, rm.Now())
+	if wait := c.waitsFor(); wait != "" { // check first without querying etcd
 		return true, fmt.Errorf("%s: %w", wait, agent.ErrNotReady)
 	}
 	if c.Etcd, err = rm.etcd.EtcdMembers(ctx); err != nil {
-		return true, fmt.Errorf("it gets that place automatically once etcd answers here: %w: %w", err, agent.ErrNotReady)
+		return true, fmt.Errorf("the previous instance will be replaced automatically once etcd is reachable: %w: %w", err, agent.ErrNotReady)
 	}
 	if wait := c.waitsFor(); wait != "" {
 		return true, fmt.Errorf("%s: %w", wait, agent.ErrNotReady)
 	}
 	err = rm.replaceInTurn(ctx, db, old.Inst)
 	if err != nil {
-		err = fmt.Errorf("it gets that place automatically: %w", err)
+		err = fmt.Errorf("automatic replacement of the previous instance will be retried: %w", err)
 	}
 	return true, err
 }
 
-// replaceInTurn takes a former life out. It has the turn to join meanwhile: nobody
-// else changes etcd's members, and no other control plane does the same, whose last
-// steps could meet the new one.
+// replaceInTurn removes a server's previous instance. It holds the join turn meanwhile, so that etcd
+// membership does not change concurrently, and no other control plane runs the same removal, whose
+// last steps could hit the new instance.
 func (rm *Remover) replaceInTurn(ctx context.Context, db seam.Directory, inst string) error {
 	turn, err := rm.Directory.AcquireTurn(ctx, "replacing "+inst)
 	if err != nil {
 		return err
 	}
 	if !turn.Granted {
-		return fmt.Errorf("%s is joining, and the members of etcd change one at a time; try again in some minutes: %w", rm.Directory.NameOf(ctx, turn.Holder), agent.ErrNotReady)
+		return fmt.Errorf("%s is joining, and only one etcd membership change can run at a time; try again in a few minutes: %w", rm.Directory.NameOf(ctx, turn.Holder), agent.ErrNotReady)
 	}
 	defer rm.Directory.ReleaseTurn(ctx, turn)
 	d, err := rm.departureOf(ctx, db, inst)
 	if err != nil {
 		return err
 	}
-	rm.Log.Warn("a former life of a server is replaced", "name", d.gone.Member.Name, "inst", inst)
+	rm.Log.Warn("replacing the previous instance of a server", "name", d.removal.Member.Name, "inst", inst)
 	if err := rm.removeEtcd(ctx, d); err != nil {
 		return err
 	}
 	return rm.removeNode(ctx, db, d)
 }
 
-// reinstalled is what a control plane knows when a server claims the name of a member
-// with the same hardware: it was reinstalled, or says so.
+// reinstalled describes a server that claims the name of a member with the same hardware ID, and so
+// appears to have been reinstalled.
 type reinstalled struct {
-	By    string        // as in the cluster file
-	After time.Duration // 0: door.ReplaceAfter
+	By    string        // spec.servers.replace.by
+	After time.Duration // 0 means door.ReplaceAfter
 	Old   member.Member
-	// At is the address that the new instance reports, From the one that it calls from.
-	At, From netip.Addr
-	InSight  bool              // gossip sees the former instance
-	Silent   time.Duration     // how long it has been out of sight, as seen from here
-	Etcd     []plan.EtcdMember // as it is now
+	// At is the address that the new instance reports, and From is the source address of its request.
+	At, From  netip.Addr
+	Reachable bool              // the previous instance is reachable by gossip
+	Absent    time.Duration     // how long it has been unreachable from this server
+	Etcd      []plan.EtcdMember // the current etcd members
 }
 
-// waitsFor says why the new instance does not get the place yet; "" when it does.
-func (s reinstalled) waitsFor() string {
-	after := cmp.Or(s.After, door.ReplaceAfter)
-	byHand := "bootstrap replace " + s.Old.Name + " on a control plane gives it that place"
+// waitsFor returns the reason why the previous instance cannot be replaced yet, or "" if it can.
+func (r reinstalled) waitsFor() string {
+	after := cmp.Or(r.After, door.ReplaceAfter)
+	manualStep := "run bootstrap replace " + r.Old.Name + " on a control plane"
 	switch {
-	case s.InSight:
-		return fmt.Sprintf("the previous instance (%s) is still visible at %s: two servers have the same hardware ID, or this one was cloned; power one off", s.Old.Inst, s.Old.Address)
-	case s.By == cluster.ReplaceOperator:
-		return byHand
-	case s.At != s.Old.Address || s.From != s.Old.Address:
-		return fmt.Sprintf("its address was %s, but now it is %s and calls come from %s, so it is not replaced automatically; %s", s.Old.Address, s.At, s.From, byHand)
-	case s.Silent < after:
-		return fmt.Sprintf("it gets that place automatically once the previous instance (%s) has not been visible for %s, now %s; to do it now: %s", s.Old.Inst, after, s.Silent.Truncate(time.Second), byHand)
+	case r.Reachable:
+		return fmt.Sprintf("the previous instance (%s) is still reachable at %s: two servers have the same hardware ID, or this server was cloned; power off one of them", r.Old.Inst, r.Old.Address)
+	case r.By == cluster.ReplaceOperator:
+		return "to replace the previous instance, " + manualStep
+	case r.At != r.Old.Address || r.From != r.Old.Address:
+		return fmt.Sprintf("the previous instance will not be replaced automatically: its address was %s, but the new instance reports %s and connects from %s; %s", r.Old.Address, r.At, r.From, manualStep)
+	case r.Absent < after:
+		return fmt.Sprintf("the previous instance (%s) will be replaced automatically once it has been unreachable for %s (currently %s); to replace it now, %s", r.Old.Inst, after, r.Absent.Truncate(time.Second), manualStep)
 	}
-	var ill []string
-	for _, m := range s.Etcd {
-		own := m.Name == s.Old.Name || m.Name == "" && m.Address == s.Old.Address
+	var unhealthy []string
+	for _, m := range r.Etcd {
+		own := m.Name == r.Old.Name || m.Name == "" && m.Address == r.Old.Address
 		switch {
 		case own && m.Healthy:
-			return fmt.Sprintf("etcd of the previous instance still answers at %s, so it is not gone", m.Address)
+			return fmt.Sprintf("the previous instance's etcd member is still responding at %s", m.Address)
 		case !own && (!m.Healthy || m.Learner):
-			ill = append(ill, cmp.Or(m.Name, m.Address.String()))
+			unhealthy = append(unhealthy, cmp.Or(m.Name, m.Address.String()))
 		}
 	}
-	if len(ill) > 0 {
-		return "it gets that place automatically once all other members of etcd are healthy; not yet: " + strings.Join(ill, ", ")
+	if len(unhealthy) > 0 {
+		return "the previous instance will be replaced automatically once all other etcd members are healthy; waiting for " + strings.Join(unhealthy, ", ")
 	}
 	return ""
 }

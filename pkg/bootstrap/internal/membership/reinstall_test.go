@@ -11,12 +11,12 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Each condition keeps the place alone; when all hold it is given.
+// Each unmet condition blocks the replacement on its own.
 func TestReinstalledWaitsFor(t *testing.T) {
 	at := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, n}) }
 	good := func() reinstalled {
 		return reinstalled{
-			Old: member.Member{Inst: "a1", Name: "cp2", Address: at(2)}, At: at(2), From: at(2), Silent: 10 * time.Minute,
+			Old: member.Member{Inst: "a1", Name: "cp2", Address: at(2)}, At: at(2), From: at(2), Absent: 10 * time.Minute,
 			Etcd: []plan.EtcdMember{{Name: "cp1", Address: at(1), Healthy: true}, {Name: "cp2", Address: at(2)}, {Name: "cp3", Address: at(3), Healthy: true}},
 		}
 	}
@@ -25,18 +25,18 @@ func TestReinstalledWaitsFor(t *testing.T) {
 		change func(*reinstalled)
 		want   string
 	}{
-		{"all holds", func(*reinstalled) {}, ""},
-		{"by the operator", func(s *reinstalled) { s.By = cluster.ReplaceOperator }, "bootstrap replace cp2 on a control plane gives it"},
-		{"in sight", func(s *reinstalled) { s.InSight = true }, "is still visible at 10.0.0.2"},
-		{"a second too early", func(s *reinstalled) { s.Silent -= time.Second }, "has not been visible for 10m0s, now 9m59s; to do it now: bootstrap replace cp2"},
-		{"a shorter time", func(s *reinstalled) { s.Silent, s.After = 2*time.Minute, 2*time.Minute }, ""},
-		{"a longer time", func(s *reinstalled) { s.After = time.Hour }, "for 1h0m0s, now 10m0s"},
-		{"says another address", func(s *reinstalled) { s.At = at(9) }, "now it is 10.0.0.9 and calls come from 10.0.0.2"},
-		{"calls from another address", func(s *reinstalled) { s.From = at(9) }, "calls come from 10.0.0.9"},
-		{"its etcd answers", func(s *reinstalled) { s.Etcd[1].Healthy = true }, "etcd of the previous instance still answers"},
-		{"another etcd is ill", func(s *reinstalled) { s.Etcd[2].Healthy = false }, "not yet: cp3"},
-		{"another is a learner", func(s *reinstalled) { s.Etcd[2].Learner = true }, "not yet: cp3"},
-		{"one has not started", func(s *reinstalled) { s.Etcd = append(s.Etcd, plan.EtcdMember{Address: at(4), Learner: true}) }, "not yet: 10.0.0.4"},
+		{"all conditions met", func(*reinstalled) {}, ""},
+		{"by the operator", func(s *reinstalled) { s.By = cluster.ReplaceOperator }, "to replace the previous instance, run bootstrap replace cp2 on a control plane"},
+		{"reachable", func(s *reinstalled) { s.Reachable = true }, "is still reachable at 10.0.0.2"},
+		{"a second too early", func(s *reinstalled) { s.Absent -= time.Second }, "has been unreachable for 10m0s (currently 9m59s); to replace it now, run bootstrap replace cp2"},
+		{"a shorter time", func(s *reinstalled) { s.Absent, s.After = 2*time.Minute, 2*time.Minute }, ""},
+		{"a longer time", func(s *reinstalled) { s.After = time.Hour }, "for 1h0m0s (currently 10m0s)"},
+		{"reports another address", func(s *reinstalled) { s.At = at(9) }, "reports 10.0.0.9 and connects from 10.0.0.2"},
+		{"calls from another address", func(s *reinstalled) { s.From = at(9) }, "connects from 10.0.0.9"},
+		{"its etcd answers", func(s *reinstalled) { s.Etcd[1].Healthy = true }, "the previous instance's etcd member is still responding"},
+		{"another etcd is unhealthy", func(s *reinstalled) { s.Etcd[2].Healthy = false }, "waiting for cp3"},
+		{"another is a learner", func(s *reinstalled) { s.Etcd[2].Learner = true }, "waiting for cp3"},
+		{"one has not started", func(s *reinstalled) { s.Etcd = append(s.Etcd, plan.EtcdMember{Address: at(4), Learner: true}) }, "waiting for 10.0.0.4"},
 		{"its own had not started", func(s *reinstalled) { s.Etcd[1].Name, s.Etcd[1].Learner = "", true }, ""},
 		{"a worker", func(s *reinstalled) { s.Etcd = s.Etcd[:1] }, ""},
 	} {

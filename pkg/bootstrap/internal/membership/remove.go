@@ -15,61 +15,61 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Remover take members out of the cluster: those that leave, and those that are gone.
+// Remover removes members that are leaving the cluster or have failed permanently.
 type Remover struct {
 	*session.Session
 	etcd  seam.Etcd
 	nodes memberNodes
 }
 
-// departure is what is left of a member in the cluster when it goes, gone or leaving.
+// departure describes what must be removed together with a member.
 type departure struct {
-	gone   member.Removal
-	etcd   plan.EtcdMember
-	voters int  // of etcd, without it
-	votes  bool // it is a member of etcd
+	removal member.Removal
+	etcd    plan.EtcdMember
+	voters  int  // remaining etcd voters
+	votes   bool // the server has an etcd member
 }
 
-// departureOf looks at what goes with a member, by name or instance. The error, of
-// the kind agent.ErrRefused, says that etcd or the directory cannot spare it.
+// departureOf plans the removal of a member, given by name or instance. An error that wraps
+// agent.ErrRefused means that etcd or the directory cannot afford to lose the member.
 func (rm *Remover) departureOf(ctx context.Context, db seam.Directory, who string) (departure, error) {
 	var d departure
 	var err error
-	if d.gone, err = db.Remove(ctx, who, false); err != nil || d.gone.Role != member.ControlPlane {
+	if d.removal, err = db.Remove(ctx, who, false); err != nil || d.removal.Role != member.ControlPlane {
 		return d, err
 	}
 	members, err := rm.etcd.EtcdMembers(ctx)
 	if err != nil {
-		return d, fmt.Errorf("the members of etcd are not known here: %w: %w", err, agent.ErrNotReady)
+		return d, fmt.Errorf("cannot list etcd members: %w: %w", err, agent.ErrNotReady)
 	}
-	d.etcd, d.voters, d.votes, err = etcdWithout(members, d.gone.Member.Name, d.gone.Member.Address)
+	d.etcd, d.voters, d.votes, err = etcdWithout(members, d.removal.Member.Name, d.removal.Member.Address)
 	if errors.Is(err, errEtcdQuorum) {
 		err = fmt.Errorf("%w: %w", agent.ErrRefused, err)
 	}
 	return d, err
 }
 
-// leaveEndDeadline is above what a change of the directory's nodes takes, with an election.
-const leaveEndDeadline = 2 * time.Minute
+// leaveEndTimeout allows for a membership change in the directory, including a leader election.
+const leaveEndTimeout = 2 * time.Minute
 
-// confirmGone asks etcd's majority where the etcd here does not know of the member: it
-// may only not have heard of it yet, and the member would wipe the data of a voter.
+// confirmGone uses a quorum read to confirm that a server has no etcd member. The local member list
+// may be stale, in which case the leaving server would wipe the data of a voter.
 func (rm *Remover) confirmGone(ctx context.Context, d departure) error {
-	if d.votes || d.gone.Role != member.ControlPlane {
+	if d.votes || d.removal.Role != member.ControlPlane {
 		return nil
 	}
-	m := d.gone.Member
+	m := d.removal.Member
 	has, err := rm.etcd.EtcdHas(ctx, m.Name, m.Address)
 	if err != nil {
-		return fmt.Errorf("the members of etcd are not known here: %w: %w", err, agent.ErrNotReady)
+		return fmt.Errorf("cannot list etcd members: %w: %w", err, agent.ErrNotReady)
 	}
 	if has {
-		return fmt.Errorf("the etcd of this server does not know yet that %s is a member: %w", m.Name, agent.ErrNotReady)
+		return fmt.Errorf("the local etcd member list is stale and does not include %s yet: %w", m.Name, agent.ErrNotReady)
 	}
 	return nil
 }
 
-// removeEtcd takes its etcd out, and looks whether it is.
+// removeEtcd removes the server's etcd member and verifies the removal.
 func (rm *Remover) removeEtcd(ctx context.Context, d departure) error {
 	if !d.votes {
 		return nil
@@ -81,54 +81,54 @@ func (rm *Remover) removeEtcd(ctx context.Context, d departure) error {
 		members, err = k.EtcdMembers(ctx)
 		for _, m := range members {
 			if m.ID == d.etcd.ID {
-				err = fmt.Errorf("it is still a member: %w", agent.ErrNotReady)
+				err = fmt.Errorf("the member is still listed: %w", agent.ErrNotReady)
 			}
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("removing the etcd member of %s: %w", d.gone.Member.Name, err)
+		return fmt.Errorf("removing the etcd member of %s: %w", d.removal.Member.Name, err)
 	}
 	return nil
 }
 
-// removeNode takes its node out, and last its row and its certificate, so that the
-// name is free only when nothing of it is left.
+// removeNode deletes the member's Node, and then its row and certificate, so that the name becomes
+// available only when nothing else remains.
 func (rm *Remover) removeNode(ctx context.Context, db seam.Directory, d departure) error {
-	if d.gone.Role != member.NoRole { // else it went before, and the node may be its successor's
-		if err := rm.nodes.DeleteNode(ctx, d.gone.Member.Name); err != nil {
+	if d.removal.Role != member.NoRole { // if already removed, the Node may belong to a replacement
+		if err := rm.nodes.DeleteNode(ctx, d.removal.Member.Name); err != nil {
 			return err
 		}
 	}
-	_, err := db.Remove(ctx, d.gone.Member.Inst, true) // by now the name may be its successor's
+	_, err := db.Remove(ctx, d.removal.Member.Inst, true) // by instance: a replacement may have the name by now
 	return err
 }
 
-// told says what goes of its votes and what that risks.
-func (d departure) told() []string {
-	var told []string
+// describeVoters describes the effect on the quorums of etcd and the directory.
+func (d departure) describeVoters() []string {
+	var lines []string
 	if d.votes {
-		told = append(told, fmt.Sprintf("Its etcd member is removed, and %d voters are left.", d.voters))
+		lines = append(lines, fmt.Sprintf("Its etcd member will be removed (remaining voters: %d).", d.voters))
 		if d.voters < 3 {
-			told = append(told, "DANGER: with fewer than three voters, etcd stops if one more is off, until a new server has joined.")
+			lines = append(lines, "DANGER: with fewer than three voters, etcd cannot tolerate a member failure until a new server has joined.")
 		}
 	}
-	if d.gone.Node != "" {
-		told = append(told, fmt.Sprintf("Its copy of the directory, a %s, is removed.", d.gone.Node))
-		if strings.Contains(d.gone.Node, "voter") && d.gone.Voters < 3 {
-			told = append(told, fmt.Sprintf("DANGER: the directory is left with %d voters.", d.gone.Voters))
+	if d.removal.Node != "" {
+		lines = append(lines, fmt.Sprintf("Its directory replica (%s) will be removed.", d.removal.Node))
+		if strings.Contains(d.removal.Node, "voter") && d.removal.Voters < 3 {
+			lines = append(lines, fmt.Sprintf("DANGER: the number of directory voters will drop to %d.", d.removal.Voters))
 		}
 	}
-	return told
+	return lines
 }
 
-// who names a member with all that tells it from another life of the same server.
-func (d departure) who() string {
-	m := d.gone.Member
+// identity names a member precisely enough to distinguish it from other instances of the same server.
+func (d departure) identity() string {
+	m := d.removal.Member
 	return fmt.Sprintf("%s (%s, hardware %s, instance %s)", m.Name, m.Address, m.HW, m.Inst)
 }
 
-// Leave does one step for a member that leaves by its own operator's order. What the
-// caller may lose is its own: who it is stands in its certificate.
+// Leave runs one step for a member that is leaving. The caller is identified by its certificate, so it
+// can only remove itself.
 func (rm *Remover) Leave(ctx context.Context, from agent.Caller, r agent.LeaveRequest) (agent.LeaveReply, error) {
 	var reply agent.LeaveReply
 	db, err := rm.Directory.Open()
@@ -139,18 +139,18 @@ func (rm *Remover) Leave(ctx context.Context, from agent.Caller, r agent.LeaveRe
 	if err != nil {
 		return reply, err
 	}
-	if d.gone.Member.HW == member.UnknownHW {
-		return reply, fmt.Errorf("%w: the instance %s is a placeholder for %s, whose own is unknown; no server has it", agent.ErrRefused, from.Inst, d.gone.Member.Name)
+	if d.removal.Member.HW == member.UnknownHW {
+		return reply, fmt.Errorf("%w: instance %s does not belong to any server; it is a placeholder for the unknown instance of %s", agent.ErrRefused, from.Inst, d.removal.Member.Name)
 	}
-	name := d.gone.Member.Name
-	rm.Log.Info("a member leaves", "name", name, "inst", from.Inst, "step", r.Step)
+	name := d.removal.Member.Name
+	rm.Log.Info("member is leaving", "name", name, "inst", from.Inst, "step", r.Step)
 	switch r.Step {
 	case agent.LeaveWeigh:
 		pods, err := drain.Protecting(rm.nodes, rm.Cluster.Spec.Upkeep.Drain).Pods(ctx, name)
 		if err != nil {
 			return reply, err
 		}
-		reply.Told = leaveTold(d, pods)
+		reply.Told = describeLeave(d, pods)
 		return reply, nil
 	case agent.LeaveDrain:
 		if err = rm.nodes.Cordon(ctx, name); err == nil {
@@ -169,40 +169,40 @@ func (rm *Remover) Leave(ctx context.Context, from agent.Caller, r agent.LeaveRe
 		return reply, rm.removeEtcd(ctx, d)
 	case agent.LeaveEnd:
 		if d.votes {
-			return reply, fmt.Errorf("%w: %s is still a member of etcd, which it must leave first", agent.ErrRefused, name)
+			return reply, fmt.Errorf("%w: %s is still an etcd member and must leave etcd first", agent.ErrRefused, name)
 		}
 		if err := rm.confirmGone(ctx, d); err != nil {
 			return reply, err
 		}
-		// Half of it would bar the caller from asking again.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveEndDeadline)
+		// Ignore cancellation: after a partial removal the caller could no longer retry.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveEndTimeout)
 		defer cancel()
 		return reply, rm.removeNode(ctx, db, d)
 	}
-	return reply, fmt.Errorf("the step %q %s: run the same bootstrap on all servers", r.Step, unknownLeaveStep)
+	return reply, fmt.Errorf("step %q %s: run the same bootstrap version on all servers", r.Step, unknownLeaveStep)
 }
 
-// unknownLeaveStep is in the error of every release for a step that it does not know. Callers
-// recognise that error by its text, because it has no status code of its own.
+// unknownLeaveStep is part of the error that every release returns for an unknown step. Callers match
+// this text because the error has no status code of its own, so it must not change.
 const unknownLeaveStep = "of a leave is unknown here"
 
-// leaveTold says what a leave does, in its order, and what it risks.
-func leaveTold(d departure, pods []plan.Pod) []string {
-	told := []string{fmt.Sprintf("%s, a %s, leaves the cluster.", d.who(), d.gone.Role)}
-	told = append(told, drain.DescribeDrain(d.gone.Member.Name, pods)...)
-	if d.gone.Role == member.ControlPlane {
-		told = append(told, "Its Elastic IPs are withdrawn and removed from lo.")
+// describeLeave lists the steps and risks of leaving, in order.
+func describeLeave(d departure, pods []plan.Pod) []string {
+	lines := []string{fmt.Sprintf("%s, a %s, will leave the cluster.", d.identity(), d.removal.Role)}
+	lines = append(lines, drain.DescribeDrain(d.removal.Member.Name, pods)...)
+	if d.removal.Role == member.ControlPlane {
+		lines = append(lines, "Its Elastic IPs will be withdrawn and removed from lo.")
 	}
-	told = append(told, d.told()...)
-	told = append(told, "kubeadm reset stops everything that still runs here.",
-		"Its node in Kubernetes, its place in the directory and its certificate are deleted. It stays out until bootstrap reset --yes and a reboot.")
-	if d.gone.Role == member.ControlPlane {
-		told = append(told, "DANGER: its disk has the keys of all CAs until that reset.")
+	lines = append(lines, d.describeVoters()...)
+	lines = append(lines, "kubeadm reset will stop all remaining containers on this server.",
+		"Its Node and directory entry will be deleted, and its certificate revoked. It cannot rejoin until you run bootstrap reset --yes and reboot.")
+	if d.removal.Role == member.ControlPlane {
+		lines = append(lines, "DANGER: all CA keys remain on its disk until you run bootstrap reset.")
 	}
-	return told
+	return lines
 }
 
-// Standing tells a caller whether it was removed.
+// Standing reports whether the caller has been removed.
 func (rm *Remover) Standing(ctx context.Context, from agent.Caller) (agent.Standing, error) {
 	var out agent.Standing
 	db, err := rm.Directory.Open()

@@ -10,54 +10,54 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// knocks are the servers that wait for approval: one for each address, which is what a caller
-// cannot make up, and in memory only.
-type knocks struct {
+// joinRequests tracks, in memory only, the servers that are waiting for approval. It holds one request
+// per source address, because a caller cannot forge that.
+type joinRequests struct {
 	mu     sync.Mutex
 	from   map[netip.Addr]member.Knock
 	last   map[netip.Addr]time.Time
 	logged time.Time
 }
 
-// MaxJoinRequests are listed. An approval works for the others, too.
+// MaxJoinRequests limits how many join requests are listed. Unlisted requests can still be approved.
 const MaxJoinRequests = 64
 
-// note says whether the knock is worth a line in the journal, which gets one a second at most.
-func (k *knocks) note(one member.Knock, now time.Time) (news bool) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.expire(now)
-	was, there := k.from[one.Address]
-	if !there && len(k.from) >= MaxJoinRequests {
+// record stores a join request and reports whether to log it. At most one is logged per second.
+func (j *joinRequests) record(request member.Knock, now time.Time) (shouldLog bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.expire(now)
+	previous, exists := j.from[request.Address]
+	if !exists && len(j.from) >= MaxJoinRequests {
 		return false
 	}
-	if one.Since = was.Since; was.Fingerprint != one.Fingerprint {
-		one.Since = now
+	if request.Since = previous.Since; previous.Fingerprint != request.Fingerprint {
+		request.Since = now
 	}
-	k.from[one.Address], k.last[one.Address] = one, now
-	if news = !there && now.Sub(k.logged).Abs() >= time.Second; news {
-		k.logged = now
+	j.from[request.Address], j.last[request.Address] = request, now
+	if shouldLog = !exists && now.Sub(j.logged).Abs() >= time.Second; shouldLog {
+		j.logged = now
 	}
-	return news
+	return shouldLog
 }
 
-func (k *knocks) expire(now time.Time) {
-	if k.from == nil {
-		k.from, k.last = map[netip.Addr]member.Knock{}, map[netip.Addr]time.Time{}
+func (j *joinRequests) expire(now time.Time) {
+	if j.from == nil {
+		j.from, j.last = map[netip.Addr]member.Knock{}, map[netip.Addr]time.Time{}
 	}
-	maps.DeleteFunc(k.last, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) > RequestTTL })
-	maps.DeleteFunc(k.from, func(a netip.Addr, _ member.Knock) bool { return k.last[a].IsZero() })
+	maps.DeleteFunc(j.last, func(_ netip.Addr, at time.Time) bool { return now.Sub(at) > RequestTTL })
+	maps.DeleteFunc(j.from, func(a netip.Addr, _ member.Knock) bool { return j.last[a].IsZero() })
 }
 
-func (k *knocks) end(from netip.Addr) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	delete(k.last, from)
+func (j *joinRequests) remove(from netip.Addr) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	delete(j.last, from)
 }
 
-func (k *knocks) list(now time.Time) []member.Knock {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.expire(now)
-	return slices.SortedFunc(maps.Values(k.from), func(a, b member.Knock) int { return a.Address.Compare(b.Address) })
+func (j *joinRequests) list(now time.Time) []member.Knock {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.expire(now)
+	return slices.SortedFunc(maps.Values(j.from), func(a, b member.Knock) int { return a.Address.Compare(b.Address) })
 }

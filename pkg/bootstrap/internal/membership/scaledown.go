@@ -17,136 +17,137 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Pauses between two looks at the number of control planes.
+// Intervals between checks of the number of control planes: when idle, and during a drain.
 const (
-	sparedSettled = 10 * time.Second
-	sparedDrains  = 2 * time.Second
+	scaleDownIdleInterval  = 10 * time.Second
+	scaleDownDrainInterval = 2 * time.Second
 )
 
-// scaleDown has this server leave when an operator applied a spec with fewer control
-// planes than there are. They leave by themselves, one after the other.
-type scaleDown struct {
+// ScaleDown makes this server leave when an operator has applied a spec with fewer control planes than
+// the cluster has. Surplus control planes leave automatically, one at a time.
+type ScaleDown struct {
 	*session.Session
 	journal  seam.Journal
-	known    *rollout.SpecState
-	leaving  *Leaver
+	spec     *rollout.SpecState
+	leaver   *Leaver
 	drainer  *drain.Drainer
-	server   *turns.Service
+	upkeep   *turns.Service
 	cordoned bool // by the drainer
 }
 
-// Run looks whether it is this server's turn.
-func (x *scaleDown) Run(ctx context.Context) error {
-	for pause := sparedSettled; session.Sleep(ctx, pause) == nil; {
-		st := x.Board.Read()
-		if st.Role != member.ControlPlane || st.Phase != member.Ready || x.journal.Done(StepLeaving) {
+// Run periodically checks whether this server is the next to leave, and if so drains and removes it.
+func (sd *ScaleDown) Run(ctx context.Context) error {
+	for pause := scaleDownIdleInterval; session.Sleep(ctx, pause) == nil; {
+		st := sd.Board.Read()
+		if st.Role != member.ControlPlane || st.Phase != member.Ready || sd.journal.Done(StepLeaving) {
 			continue
 		}
-		why, err := x.reason(ctx)
-		pause = sparedSettled
+		why, err := sd.reason(ctx)
+		pause = scaleDownIdleInterval
 		if err == nil && why != "" {
-			if err = x.drainer.Backoff(); err == nil {
-				pause = sparedDrains
-				why, err = x.leave(ctx, why)
+			if err = sd.drainer.Backoff(); err == nil {
+				pause = scaleDownDrainInterval
+				why, err = sd.leave(ctx, why)
 			} else {
-				err = errors.Join(err, x.uncordon(ctx))
+				err = errors.Join(err, sd.uncordon(ctx))
 			}
-		} else if err == nil && x.Directory.Available.Load() {
-			x.drainer.Forget()
-			err = x.uncordon(ctx)
+		} else if err == nil && sd.Directory.Available.Load() {
+			sd.drainer.Forget()
+			err = sd.uncordon(ctx)
 		}
 		if err != nil {
 			why = strings.TrimPrefix(why+"; "+err.Error(), "; ")
 		}
-		x.tell(why)
+		sd.setStatus(why)
 	}
 	return nil
 }
 
-// uncordon ends the current attempt to drain, if there is one.
-func (x *scaleDown) uncordon(ctx context.Context) error {
-	if !x.cordoned {
+// uncordon aborts the current drain attempt, if any.
+func (sd *ScaleDown) uncordon(ctx context.Context) error {
+	if !sd.cordoned {
 		return nil
 	}
-	x.drainer.Reset()
-	if _, err := x.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
-		return fmt.Errorf("uncordoning its node: %w", err)
+	sd.drainer.Reset()
+	if _, err := sd.upkeep.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+		return fmt.Errorf("cannot uncordon the node: %w", err)
 	}
-	x.cordoned = false
+	sd.cordoned = false
 	return nil
 }
 
-// tell says in status how the leave stands.
-func (x *scaleDown) tell(sentence string) {
-	if x.Board.Read().Spared == sentence {
+// setStatus publishes the progress of the scale-down.
+func (sd *ScaleDown) setStatus(message string) {
+	if sd.Board.Read().Spared == message {
 		return
 	}
-	x.Board.Update(func(s *member.Status) { s.Spared = sentence })
-	if sentence != "" {
-		x.Log.Info("leaves automatically", "state", sentence)
+	sd.Board.Update(func(s *member.Status) { s.Spared = message })
+	if message != "" {
+		sd.Log.Info("leaving the cluster for a scale-down", "state", message)
 	}
 }
 
-// reason says why it is this server's turn to leave; empty when it is not. What counts
-// is the directory alone, and of it what an operator applied: the file of a server
-// that came later may have any number.
-func (x *scaleDown) reason(ctx context.Context) (string, error) {
-	if status, _ := x.known.Read(); status.Newest == 0 || !x.Directory.Available.Load() {
+// reason returns why this server must leave now, or "" if it need not. Only a revision that an
+// operator applied to the directory counts, because the cluster file of a server that joined later may
+// specify any number.
+func (sd *ScaleDown) reason(ctx context.Context) (string, error) {
+	if status, _ := sd.spec.Read(); status.Newest == 0 || !sd.Directory.Available.Load() {
 		return "", nil
 	}
-	spec, err := x.Directory.DB.Spec(ctx, -1)
+	spec, err := sd.Directory.DB.Spec(ctx, -1)
 	if err != nil || spec == nil || spec.Revision == 0 {
 		return "", err
 	}
-	rows, err := x.Directory.DB.Members(ctx)
+	rows, err := sd.Directory.DB.Members(ctx)
 	if err != nil {
 		return "", err
 	}
 	leaving := SurplusControlPlanes(rows, spec.ControlPlanes)
-	if len(leaving) == 0 || leaving[0].Inst != x.Self.Inst {
+	if len(leaving) == 0 || leaving[0].Inst != sd.Self.Inst {
 		return "", nil
 	}
-	return fmt.Sprintf("revision %d of the spec has controlPlanes: %d, and this one is surplus", spec.Revision, spec.ControlPlanes), nil
+	return fmt.Sprintf("spec revision %d sets controlPlanes: %d, so this control plane is surplus", spec.Revision, spec.ControlPlanes), nil
 }
 
-// leave is one round of the drain, or what comes after it. It returns why with
-// what it waits for. Between the last look and the order nobody joins or leaves: this
-// server has the turn to join, and keeps it for its etcd, until its row is gone.
-func (x *scaleDown) leave(ctx context.Context, why string) (string, error) {
-	if _, err := x.leaving.Leaving(ctx, false, OrderLeave); err != nil { // a node is not cordoned that cannot go
+// leave runs one drain round, and orders this server to leave once the drain is complete. It returns
+// why, extended with the current progress. No server can join or leave between the final check and the
+// order, because this server acquires the join turn and holds it until its etcd member and its row are
+// removed.
+func (sd *ScaleDown) leave(ctx context.Context, why string) (string, error) {
+	if _, err := sd.leaver.Leaving(ctx, false, OrderLeave); err != nil { // do not cordon a node that cannot leave
 		return why, err
 	}
-	if !x.cordoned {
-		x.cordoned = true
-		x.tell(why) // upkeep leaves the cordon alone while this is in the status
+	if !sd.cordoned {
+		sd.cordoned = true
+		sd.setStatus(why) // upkeep does not uncordon the node while this status is set
 	}
-	if state, err := x.drainer.Step(ctx, member.TaskScaleDown); state != drain.Done {
-		return why, err // after a timeout, the next look uncordons the node
+	if state, err := sd.drainer.Step(ctx, member.TaskScaleDown); state != drain.Done {
+		return why, err // after a timeout, the next check uncordons the node
 	}
-	turn, err := x.Directory.AcquireTurn(ctx, "leaving")
+	turn, err := sd.Directory.AcquireTurn(ctx, "leaving")
 	if err != nil {
 		return why, err
 	}
 	if !turn.Granted {
-		return why + "; waiting for " + x.Directory.NameOf(ctx, turn.Holder) + ", which has the turn to join", nil
+		return why + "; waiting for " + sd.Directory.NameOf(ctx, turn.Holder) + ", which holds the join turn", nil
 	}
-	still, err := x.reason(ctx)
+	still, err := sd.reason(ctx)
 	if err == nil && still != "" {
-		if _, err = x.leaving.Leaving(ctx, true, OrderLeave); err == nil {
-			return still + "; its pods are gone, and it is leaving", nil
+		if _, err = sd.leaver.Leaving(ctx, true, OrderLeave); err == nil {
+			return still + "; the node is drained and is being removed", nil
 		}
 	}
-	x.Directory.ReleaseTurn(ctx, turn)
+	sd.Directory.ReleaseTurn(ctx, turn)
 	return still, err
 }
 
-// ResizeOutcome says what becomes of a cluster with these members that shall have k control
-// planes; nothing where it has. ca is the hash of the cluster's CA.
+// ResizeOutcome describes what happens when a cluster with these members is resized to k control
+// planes. It returns nil if the cluster already has k. ca is the hash of the cluster CA.
 func ResizeOutcome(rows []member.Member, k int, ca string) []string {
 	have := len(session.ControlPlanes(rows))
 	switch {
 	case have < k:
-		return []string{fmt.Sprintf("%d of %d control planes exist: boot %s with user-data from `userdata render --join --ca %s` of this cluster file, which spec.servers.eligible must select; they become control planes, one after the other. Existing workers stay workers.",
+		return []string{fmt.Sprintf("%d of %d control planes exist: boot %s with user-data from `userdata render --join --ca %s` for this cluster file. New servers that match spec.servers.eligible will join as control planes, one at a time. Existing workers are not promoted.",
 			have, k, countServers(k-have), ca)}
 	case have == k:
 		return nil
@@ -154,19 +155,20 @@ func ResizeOutcome(rows []member.Member, k int, ca string) []string {
 	var names []string
 	for _, p := range SurplusControlPlanes(rows, k) {
 		if p.Phase != member.Ready {
-			names = append(names, p.Name+" (not ready: if it is off, `bootstrap replace "+p.Name+"` removes it, and the others wait for that)")
+			names = append(names, p.Name+" (not ready: if it is powered off, remove it with `bootstrap replace "+p.Name+"` so that the others can proceed)")
 		} else {
 			names = append(names, p.Name)
 		}
 	}
-	return []string{fmt.Sprintf("%d control planes exist, but the spec says %d. These leave automatically, one after the other: %s. Each is drained and permanently removed, as with `bootstrap leave`, once etcd can spare it; bootstrap status shows the progress.",
+	return []string{fmt.Sprintf("%d control planes exist, but the spec requires %d. The following will leave automatically, one at a time: %s. Each is drained and permanently removed, as with `bootstrap leave`, once etcd can keep quorum without it. Run bootstrap status to see the progress.",
 		have, k, strings.Join(names, ", ")),
-		"DANGER: the disk of a server that left has the keys of all CAs until you run bootstrap reset there."}
+		"DANGER: all CA keys remain on a removed server's disk until you run bootstrap reset on that server."}
 }
 
-// SurplusControlPlanes are the control planes that leave when there are more than k, in that order:
-// who is not ready serves least; of the rest the last by name, which came last where
-// names count up. All servers see the same order, so each knows its turn.
+// SurplusControlPlanes returns the control planes that must leave to reduce their number to k, in
+// order. Those that are not ready go first, because they contribute least. The rest follow in reverse
+// name order, which is newest first if names are numbered. All servers compute the same order, so each
+// knows when to leave.
 func SurplusControlPlanes(rows []member.Member, k int) []member.Member {
 	planes := session.ControlPlanes(rows)
 	slices.SortFunc(planes, func(a, b member.Member) int {

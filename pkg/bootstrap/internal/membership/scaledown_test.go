@@ -18,13 +18,13 @@ func TestResize(t *testing.T) {
 		name string
 		rows []member.Member
 		k    int
-		want string // in the first sentence; empty: there is none
+		want string // part of the output; empty if none is expected
 	}{
-		{"as it shall be", three, 3, ""},
+		{"unchanged", three, 3, ""},
 		{"one more", three[1:], 3, "2 of 3 control planes exist: boot 1 server with user-data from `userdata render --join --ca sha256:aa`"},
 		{"two more", three[:1], 3, "1 of 3 control planes exist: boot 2 servers with"},
-		{"the last by name goes first", three, 1, "3 control planes exist, but the spec says 1. These leave automatically, one after the other: cp3, cp2. Each"},
-		{"who is not ready goes first", off, 3, "one after the other: cp0 (not ready: if it is off, `bootstrap replace cp0`"},
+		{"the last by name goes first", three, 1, "3 control planes exist, but the spec requires 1. The following will leave automatically, one at a time: cp3, cp2. Each"},
+		{"a server that is not ready goes first", off, 3, "one at a time: cp0 (not ready: if it is powered off, remove it with `bootstrap replace cp0`"},
 	} {
 		got := strings.Join(ResizeOutcome(test.rows, test.k, "sha256:aa"), "\n")
 		if (test.want == "") != (got == "") || !strings.Contains(got, test.want) {
@@ -32,6 +32,6 @@ func TestResize(t *testing.T) {
 		}
 	}
 	if got := SurplusControlPlanes(three, 5); len(got) > 0 {
-		t.Errorf("%v leave where there are too few", got)
+		t.Errorf("%v are surplus although the cluster has too few control planes", got)
 	}
 }

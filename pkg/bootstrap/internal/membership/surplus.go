@@ -13,41 +13,41 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// RequestTTL is how long a server that waits for an approval is named after it
-// last asked; it asks every few seconds.
+// RequestTTL is how long a server that is waiting for approval stays listed after its last request.
+// Such a server retries every few seconds.
 const RequestTTL = time.Minute
 
-// surplus is the servers that asked this one for a role and are one too many.
+// surplus tracks the servers whose role claims exceed the expected number of servers.
 type surplus struct {
-	mu    sync.Mutex
-	asked map[string]asker // by hardware
+	mu     sync.Mutex
+	claims map[string]surplusClaim // by hardware ID
 }
 
-type asker struct {
+type surplusClaim struct {
 	name    string
 	address netip.Addr
 	at      time.Time
 }
 
-// note takes the outcome of a claim.
-func (s *surplus) note(c member.Claim, err error, now time.Time) {
+// record stores the outcome of a claim.
+func (s *surplus) record(c member.Claim, err error, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.asked == nil {
-		s.asked = map[string]asker{}
+	if s.claims == nil {
+		s.claims = map[string]surplusClaim{}
 	}
-	delete(s.asked, c.HW)
+	delete(s.claims, c.HW)
 	if errors.Is(err, agent.ErrSurplus) {
-		s.asked[c.HW] = asker{c.Name, c.Address, now}
+		s.claims[c.HW] = surplusClaim{c.Name, c.Address, now}
 	}
 }
 
-// waiting are those that asked lately.
-func (s *surplus) waiting(now time.Time) map[string]asker {
+// waiting returns the surplus servers whose last claim is within RequestTTL.
+func (s *surplus) waiting(now time.Time) map[string]surplusClaim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out := map[string]asker{}
-	for hw, a := range s.asked {
+	out := map[string]surplusClaim{}
+	for hw, a := range s.claims {
 		if now.Sub(a.at) <= RequestTTL {
 			out[hw] = a
 		}
@@ -55,24 +55,24 @@ func (s *surplus) waiting(now time.Time) map[string]asker {
 	return out
 }
 
-// SurplusProblems has one entry for each server that is waiting for approval.
-func (s *roleServer) SurplusProblems() []string {
+// SurplusProblems returns one message for each surplus server that is waiting for approval.
+func (s *RoleServer) SurplusProblems() []string {
 	var out []string
 	for hw, a := range s.surplus.waiting(s.Now()) {
-		out = append(out, fmt.Sprintf("%s (%s, hardware %s) is waiting, because the cluster already has the servers that it expects: admit it with bootstrap approve %s, or power it off", a.name, a.address, hw, hw))
+		out = append(out, fmt.Sprintf("%s (%s, hardware %s) is waiting for approval because the cluster already has the expected number of servers: admit it with bootstrap approve %s, or power it off", a.name, a.address, hw, hw))
 	}
 	slices.Sort(out)
 	return out
 }
 
-// ApproveServer weighs an operator's order to let servers of this hardware in
-// beside those that are expected, and carries it out with yes.
-func (s *roleServer) ApproveServer(ctx context.Context, yes bool, hw string) ([]string, error) {
+// ApproveServer describes the approval of a surplus server with this hardware ID, and records it if
+// yes is set.
+func (s *RoleServer) ApproveServer(ctx context.Context, yes bool, hw string) ([]string, error) {
 	if s.Board.Read().Role == member.Worker {
 		return nil, ErrOnWorker
 	}
-	if v, err := s.door.view(ctx, MaxViewAge); err == nil && v.closed {
-		return nil, fmt.Errorf("%w: the door is closed, and anybody can claim a hardware ID: approve the fingerprint that bootstrap status shows on the server that waits", agent.ErrRefused)
+	if v, err := s.policy.view(ctx, MaxViewAge); err == nil && v.closed {
+		return nil, fmt.Errorf("%w: cannot approve a hardware ID while the join policy is closed, because IDs can be forged; approve the fingerprint that bootstrap status shows on the waiting server", agent.ErrRefused)
 	}
 	rows, err := s.Directory.Members(ctx)
 	if err != nil {
@@ -83,15 +83,15 @@ func (s *roleServer) ApproveServer(ctx context.Context, yes bool, hw string) ([]
 			return nil, fmt.Errorf("%w: %s has the hardware ID %s and is already a member", agent.ErrRefused, m.Name, hw)
 		}
 	}
-	told := []string{fmt.Sprintf("No server with the hardware ID %s has asked to join within the last minute; it is admitted when it asks.", hw)}
+	lines := []string{fmt.Sprintf("No server with hardware ID %s has asked to join in the last minute. The server will be admitted when it asks to join.", hw)}
 	if x, ok := s.surplus.waiting(s.Now())[hw]; ok {
-		told = []string{fmt.Sprintf("%s (%s, hardware %s) is admitted; the cluster then has %d members.", x.name, x.address, hw, len(rows)+1)}
+		lines = []string{fmt.Sprintf("%s (%s, hardware %s) will be admitted, bringing the cluster to %d members.", x.name, x.address, hw, len(rows)+1)}
 	}
-	told = append(told, "The quorum and the number of expected servers do not change.",
-		"DANGER: anyone with the user-data can claim any hardware ID. Compare it with bootstrap status on the server that you mean.")
+	lines = append(lines, "The quorum and the number of expected servers do not change.",
+		"DANGER: anyone with the user-data can claim any hardware ID. Compare the ID with bootstrap status on the server that you want to admit.")
 	if !yes {
-		return told, nil
+		return lines, nil
 	}
-	s.Log.Warn("an operator's act", "act", "approve", "hw", hw)
-	return told, s.Directory.DB.Approve(ctx, hw)
+	s.Log.Warn("operator command", "act", "approve", "hw", hw)
+	return lines, s.Directory.DB.Approve(ctx, hw)
 }

@@ -10,29 +10,29 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// fitnessWatch looks whether this server could lead now.
-type fitnessWatch struct {
+// FitnessWatcher checks whether this server is currently fit to lead.
+type FitnessWatcher struct {
 	*session.Session
-	again chan struct{} // holds one when others vote or lead: time to look at the clocks again
-	asked time.Time     // when all but the clock was ready
+	wake       chan struct{} // capacity 1; signalled when the votes or the leader change
+	readySince time.Time     // when all checks except the clock check first passed
 }
 
-// lookAgain has the clocks looked at without delay.
-func (f *fitnessWatch) lookAgain() {
+// recheck triggers an immediate clock check.
+func (f *FitnessWatcher) recheck() {
 	select {
-	case f.again <- struct{}{}:
-	default: // one that is not taken yet says as much
+	case f.wake <- struct{}{}:
+	default: // a check is already pending
 	}
 }
 
-// Run tells the core what this server is ready for, until GO.
-func (f *fitnessWatch) Run(ctx context.Context) error {
+// Run reports this server's fitness to the election core until GO is decided.
+func (f *FitnessWatcher) Run(ctx context.Context) error {
 	var last election.Fitness
 	for first := true; ; first = false {
 		if d := f.Fence.Decree(); d.Phase == election.PhaseGo || d.Phase == election.PhaseSealed {
 			return nil
 		}
-		fit := f.look(ctx)
+		fit := f.check(ctx)
 		if first || fit.GoFit != last.GoFit || !slices.Equal(fit.Reasons, last.Reasons) {
 			f.Fence.Post(ctx, fit)
 			last = fit
@@ -47,20 +47,20 @@ func (f *fitnessWatch) Run(ctx context.Context) error {
 			pause.Stop()
 			return nil
 		case <-prepared:
-		case <-f.again: // the clock of one more may be what was missing, or this server leads
+		case <-f.wake: // a new voter's clock may complete the check, or this server now leads
 		case <-pause.C:
 		}
 		pause.Stop()
 	}
 }
 
-func (f *fitnessWatch) look(ctx context.Context) election.Fitness {
+func (f *FitnessWatcher) check(ctx context.Context) election.Fitness {
 	fit := election.Fitness{LeaderFit: f.Self.Eligible}
 	if err := plan.RangesApart(f.Cluster.Spec.Kubernetes, f.Self.Device); err != nil {
 		fit.Reasons = append(fit.Reasons, err.Error())
 	}
 	if !f.Preparation.IsDone() {
-		reason := "its preparation is not finished"
+		reason := "host preparation has not finished"
 		if why := f.Preparation.LastError.Load(); why != nil {
 			reason += ": " + (*why).Error()
 		}
@@ -75,18 +75,18 @@ func (f *fitnessWatch) look(ctx context.Context) election.Fitness {
 	return fit
 }
 
-// clockProblem says why this server's clock may not make certificates yet.
-func (f *fitnessWatch) clockProblem(ctx context.Context) string {
-	if f.asked.IsZero() {
-		f.asked = f.Now()
+// clockProblem returns why this server's clock cannot be trusted to issue certificates yet, or "".
+func (f *FitnessWatcher) clockProblem(ctx context.Context) string {
+	if f.readySince.IsZero() {
+		f.readySince = f.Now()
 	}
 	d := f.Fence.Decree()
-	clock := session.ClockReading{Synced: f.Clocks.Synchronised(), Waited: f.Now().Sub(f.asked)}
-	// Only the leader makes certificates: did every server ask every other, a fleet
-	// that starts at once would be busy with that.
+	clock := session.ClockReading{Synced: f.Clocks.Synchronised(), Waited: f.Now().Sub(f.readySince)}
+	// Only the leader issues certificates, so only the leader queries its peers. All-to-all queries
+	// would overload a fleet that boots at the same time.
 	if clock.NeedsPeers(f.Cluster.Spec.Time.Require) {
 		if d.Leader.Inst != f.Self.Inst {
-			return "the clocks of the peers are compared when this server leads"
+			return "peer clocks will be compared once this server is the leader"
 		}
 		clock.Offsets = f.Clocks.Offsets(ctx)
 	}

@@ -19,12 +19,12 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// KubeadmJoinTimeout is above that of the unit, which says more.
+// KubeadmJoinTimeout exceeds the timeout of the systemd unit, whose error is more informative.
 const KubeadmJoinTimeout = 2*time.Hour + time.Minute
 
-// nodeBuilder makes this server a node of Kubernetes: by kubeadm init on the holder of
-// GO, by kubeadm join on all others.
-type nodeBuilder struct {
+// NodeBuilder makes this server a Kubernetes node, with kubeadm init on the GO holder and kubeadm join
+// on all other servers.
+type NodeBuilder struct {
 	*session.Session
 	etcd           etcdVoter
 	cas            seam.ClusterCAs
@@ -33,8 +33,8 @@ type nodeBuilder struct {
 	installVersion versionInstaller
 }
 
-// Init builds the first control plane, on the holder of GO, whose GO stands.
-func (n *nodeBuilder) Init(ctx context.Context, d election.Decree) error {
+// Init creates the first control plane. It runs on the GO holder, after its GO is confirmed.
+func (n *NodeBuilder) Init(ctx context.Context, d election.Decree) error {
 	sealed := n.Fence.Decree().Phase == election.PhaseSealed
 	if !sealed {
 		n.Board.Enter(member.Initialising)
@@ -55,87 +55,86 @@ func (n *nodeBuilder) Init(ctx context.Context, d election.Decree) error {
 	return nil
 }
 
-// RecordSealed notes in the journal that the cluster of this server is sealed, for
-// the day on which the fence's state is lost. Nothing waits for it.
-func (n *nodeBuilder) RecordSealed(ctx context.Context) error {
+// RecordSealed records in the journal that the cluster is sealed, in case the fence's state is ever
+// lost. No other step waits for it.
+func (n *NodeBuilder) RecordSealed(ctx context.Context) error {
 	if _, err := n.Fence.Await(ctx, func(d election.Decree, _ string) bool { return d.Phase == election.PhaseSealed }); err != nil {
 		return nil
 	}
-	said := false
+	logged := false
 	_ = session.Retry(ctx, func(context.Context) error {
 		if n.journal.Done(session.StepSealed) {
 			return nil
 		}
 		return n.journal.Finish(session.StepSealed)
 	}, func(err error) {
-		if !said {
+		if !logged {
 			n.Log.Warn("journal", "step", session.StepSealed, "error", err)
 		}
-		said = true
+		logged = true
 	})
 	return nil
 }
 
-// initialise runs kubeadm init. Whether GO stands is looked at before each
-// attempt: a copy of this disk may have come into sight since the last one.
-func (n *nodeBuilder) initialise(ctx context.Context) error {
+// initialise runs kubeadm init. GO is confirmed before each attempt, because a clone of this disk may
+// have become reachable since the previous one.
+func (n *NodeBuilder) initialise(ctx context.Context) error {
 	if err := n.Preparation.Await(ctx); err != nil {
 		return err
 	}
 	return n.kubeadm(ctx, kubeadmInit, func(ctx context.Context) error {
-		if err := n.stand(ctx); err != nil {
+		if err := n.awaitGo(ctx); err != nil {
 			return err
 		}
-		n.Board.SetWaiting(toEnd(kubeadmInit))
+		n.Board.SetWaiting(waitingFor(kubeadmInit))
 		return n.kubernetes.Init(ctx, n.Self.Node)
 	})
 }
 
-// ConfirmGo waits until a GO of this server stands, before anything is signed or
-// given in its name: it may have been superseded while the server was off.
-func (n *nodeBuilder) ConfirmGo(ctx context.Context, d election.Decree) error {
+// ConfirmGo waits until this server's GO is confirmed, before anything is signed or granted on its
+// authority. The GO may have been superseded while the server was powered off.
+func (n *NodeBuilder) ConfirmGo(ctx context.Context, d election.Decree) error {
 	if !d.Mine || d.Phase == election.PhaseSealed {
 		return nil
 	}
 	n.Board.Enter(member.Initialising)
-	return n.stand(ctx)
+	return n.awaitGo(ctx)
 }
 
-// stand returns when this server's GO was decided or confirmed since this boot,
-// and the mark of it, without which the units' checks let nothing start, is laid.
-func (n *nodeBuilder) stand(ctx context.Context) error {
+// awaitGo waits until this server's GO has been decided or confirmed during this boot, and then writes
+// the GO marker, without which the units' checks prevent them from starting.
+func (n *NodeBuilder) awaitGo(ctx context.Context) error {
 	d, err := n.AwaitDecree(ctx, func(d election.Decree) bool { return d.GoConfirmed || d.Phase == election.PhaseSealed })
 	if err != nil || d.Phase == election.PhaseSealed {
 		return err
 	}
-	return n.Board.WaitFor(ctx, "the mark that GO stands", func(context.Context) error { return n.Fabric.GoStands(d.Epoch) })
+	return n.Board.WaitFor(ctx, "the GO marker to be written", func(context.Context) error { return n.Fabric.GoStands(d.Epoch) })
 }
 
-// What runs as a unit of its own, and is named in logs and waits.
+// Commands that run in their own systemd units, as named in logs and in status.
 const (
 	kubeadmInit = "kubeadm init"
 	kubeadmJoin = "kubeadm join"
 )
 
-// kubeadm repeats a run of kubeadm until it has done its work.
-func (n *nodeBuilder) kubeadm(ctx context.Context, what string, do func(context.Context) error) error {
+// kubeadm retries a kubeadm command until it succeeds.
+func (n *NodeBuilder) kubeadm(ctx context.Context, what string, do func(context.Context) error) error {
 	began := n.Now()
-	if err := n.Board.WaitFor(ctx, toEnd(what), do); err != nil {
+	if err := n.Board.WaitFor(ctx, waitingFor(what), do); err != nil {
 		return err
 	}
-	n.Board.EndWait(toEnd(what))
+	n.Board.EndWait(waitingFor(what))
 	n.Log.Info("done", "step", what, "seconds", int(n.Now().Sub(began).Seconds()))
 	return nil
 }
 
-// toEnd is the wait while kubeadm runs, which may be minutes.
-func toEnd(what string) string {
-	return fmt.Sprintf("%s to end; here, journalctl -u %s shows how far", what, strings.ReplaceAll(what, " ", "-"))
+// waitingFor returns the value of Status.Waiting while a kubeadm command runs, which can take minutes.
+func waitingFor(what string) string {
+	return fmt.Sprintf("%s (see journalctl -u %s)", what, strings.ReplaceAll(what, " ", "-"))
 }
 
-// resume brings a formed node back after a reboot: it needs no peer, no
-// metadata and no Elastic IP.
-func (n *nodeBuilder) resume(ctx context.Context) error {
+// resume restarts an existing node after a reboot. It needs no peers, metadata or Elastic IP.
+func (n *NodeBuilder) resume(ctx context.Context) error {
 	n.Board.Enter(member.Preparing)
 	if err := n.Preparation.Await(ctx); err != nil {
 		return err
@@ -143,8 +142,8 @@ func (n *nodeBuilder) resume(ctx context.Context) error {
 	return n.Board.WaitFor(ctx, "containerd and kubelet", n.kubernetes.Resume)
 }
 
-// JoinControlPlane gets the CAs and its turn, and runs kubeadm join.
-func (n *nodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group, d election.Decree) error {
+// JoinControlPlane fetches the CAs, acquires the join turn and runs kubeadm join.
+func (n *NodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	if n.kubernetes.Joined() {
 		if err := n.resume(ctx); err != nil {
 			return err
@@ -157,11 +156,11 @@ func (n *nodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group
 	if err != nil {
 		return err
 	}
-	if err := n.Board.WaitFor(ctx, "the cluster's CAs from a control plane", func(ctx context.Context) error { return n.adoptAuthorities(ctx, d) }); err != nil {
+	if err := n.Board.WaitFor(ctx, "the cluster CAs from a control plane", func(ctx context.Context) error { return n.adoptAuthorities(ctx, d) }); err != nil {
 		return err
 	}
 	turn := &joinTurn{Session: n.Session, etcd: n.etcd}
-	err = n.Board.WaitFor(ctx, "the turn to join: control planes join one at a time", func(ctx context.Context) error { return turn.acquire(ctx, d) })
+	err = n.Board.WaitFor(ctx, "the join turn (control planes join one at a time)", func(ctx context.Context) error { return turn.acquire(ctx, d) })
 	if err != nil {
 		return err
 	}
@@ -184,8 +183,8 @@ func (n *nodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group
 	return err
 }
 
-// JoinWorker runs kubeadm join; workers take no turns.
-func (n *nodeBuilder) JoinWorker(ctx context.Context, d election.Decree) error {
+// JoinWorker runs kubeadm join. Workers do not need the join turn.
+func (n *NodeBuilder) JoinWorker(ctx context.Context, d election.Decree) error {
 	if n.kubernetes.Joined() {
 		return n.resume(ctx)
 	}
@@ -198,7 +197,7 @@ func (n *nodeBuilder) JoinWorker(ctx context.Context, d election.Decree) error {
 }
 
 // awaitSealed waits until the first control plane is up and this server is ready to join.
-func (n *nodeBuilder) awaitSealed(ctx context.Context) (election.Decree, error) {
+func (n *NodeBuilder) awaitSealed(ctx context.Context) (election.Decree, error) {
 	if n.Fence.Decree().Phase != election.PhaseSealed {
 		n.Board.Enter(member.Waiting)
 	}
@@ -209,10 +208,10 @@ func (n *nodeBuilder) awaitSealed(ctx context.Context) (election.Decree, error) 
 	if err := n.Preparation.Await(ctx); err != nil {
 		return d, err
 	}
-	return d, n.Board.WaitFor(ctx, "this server's clock to be right", func(ctx context.Context) error { return n.Clocks.CheckBeforeJoin(ctx, d) })
+	return d, n.Board.WaitFor(ctx, "this server's clock to be synchronised", func(ctx context.Context) error { return n.Clocks.CheckBeforeJoin(ctx, d) })
 }
 
-func (n *nodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) error {
+func (n *NodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) error {
 	public, err := n.Fabric.Trust.Receiver()
 	if err != nil {
 		return session.Permanent(err)
@@ -226,11 +225,11 @@ func (n *nodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) e
 		version = reply.Kubernetes
 		plain, err := n.Fabric.Trust.Open(reply.Sealed)
 		if err != nil {
-			return fmt.Errorf("opening the CAs that %s sent: %w", p.Address, err)
+			return fmt.Errorf("cannot decrypt the CA bundle from %s: %w", p.Address, err)
 		}
 		var b session.CABundle
 		if err := json.Unmarshal(plain, &b); err != nil || b.Version != session.CABundleVersion {
-			return fmt.Errorf("the CAs that %s sent have version %d, this agent reads %d: run the same bootstrap on all servers", p.Address, b.Version, session.CABundleVersion)
+			return fmt.Errorf("the CA bundle from %s has version %d, but this agent supports version %d: run the same bootstrap version on all servers", p.Address, b.Version, session.CABundleVersion)
 		}
 		if err := n.cas.AdoptAuthorities(b.Authorities, d.Leader.CAHash); err != nil {
 			return err
@@ -240,15 +239,16 @@ func (n *nodeBuilder) adoptAuthorities(ctx context.Context, d election.Decree) e
 	if err != nil {
 		return err
 	}
-	// Before the turn to join: a server that cannot use it would keep it from others.
+	// Install before acquiring the join turn, so that a server that cannot join does not block others.
 	return n.installVersion(ctx, version, true)
 }
 
-// join gets a token and runs kubeadm join. A control plane dials a healthy
-// control plane's private address (the Elastic IP may be its own one day); a
-// worker dials the endpoint, which outlives any single control plane.
-func (n *nodeBuilder) join(ctx context.Context, d election.Decree, controlPlane bool) error {
-	// A kubeadm that outlived a former agent may join etcd after the question below.
+// join fetches a token and runs kubeadm join. A control plane connects to the private address of a
+// healthy control plane, because it may later hold the Elastic IP itself. A worker connects to the
+// endpoint, which outlives any single control plane.
+func (n *NodeBuilder) join(ctx context.Context, d election.Decree, controlPlane bool) error {
+	// Check this first: a kubeadm process from a previous agent run may still join etcd after the
+	// request below.
 	underway, err := n.kubernetes.JoinUnderway(ctx)
 	if err != nil {
 		return err
@@ -279,17 +279,16 @@ func (n *nodeBuilder) join(ctx context.Context, d election.Decree, controlPlane 
 	}
 	ctx, cancel := context.WithTimeout(ctx, KubeadmJoinTimeout)
 	defer cancel()
-	n.Board.SetWaiting(toEnd(kubeadmJoin))
+	n.Board.SetWaiting(waitingFor(kubeadmJoin))
 	return n.kubernetes.Join(ctx, n.Self.Node, how)
 }
 
-// encryptionKeys gets the keys of Secrets for an API server that is about to join, from
-// the control plane that gave the token. It has the turn to join, in which nobody
-// exchanges them.
-func (n *nodeBuilder) encryptionKeys(ctx context.Context, from agent.Peer) (encryption.Keys, error) {
+// encryptionKeys fetches the Secrets encryption keys for a joining API server from the control plane
+// that issued the token. This server holds the join turn, so the keys cannot be rotated meanwhile.
+func (n *NodeBuilder) encryptionKeys(ctx context.Context, from agent.Peer) (encryption.Keys, error) {
 	keys, err := n.FetchKeys(ctx, from)
 	if err == nil && keys.None() {
-		err = errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no key for them: on a control plane, run bootstrap rotate encryption --yes")
+		err = errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no encryption key: run bootstrap rotate encryption --yes on a control plane")
 	}
 	return keys, err
 }

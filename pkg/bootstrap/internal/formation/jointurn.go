@@ -10,24 +10,24 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-// Times of a turn.
+// Intervals and timeouts of the join turn.
 const (
-	turnEvery   = 500 * time.Millisecond
-	voteEvery   = 500 * time.Millisecond
-	giveBackFor = 3 * time.Minute // by then another has taken the turn over
+	turnPollInterval      = 500 * time.Millisecond
+	promotionPollInterval = 500 * time.Millisecond
+	releaseTimeout        = 3 * time.Minute // after this, another server can take over the turn
 )
 
-// joinTurn is this control plane's turn to join: they join one at a time.
+// joinTurn is the lock that makes control planes join one at a time.
 type joinTurn struct {
 	*session.Session
-	etcd  etcdVoter
-	held  atomic.Pointer[agent.JoinTurn]
-	waits bool // it has said whose turn it is
+	etcd     etcdVoter
+	held     atomic.Pointer[agent.JoinTurn]
+	reported bool // acquire has already reported the current holder
 }
 
-// acquire returns when it is this server's turn, or says whose it is. Once it has said so
-// it asks again and again: the pauses between attempts of the flow grow to 5 s, and a turn
-// lasts for 3.
+// acquire acquires the join turn, or returns an error that names its holder. After the first such
+// error it polls at a short interval, because the caller's backoff grows to 5 s, while a turn lasts
+// only about 3 s.
 func (t *joinTurn) acquire(ctx context.Context, d election.Decree) error {
 	for until := t.Now().Add(session.MaxRetryDelay); ; {
 		turn, err := t.Registration.AcquireJoin(ctx, d)
@@ -35,43 +35,42 @@ func (t *joinTurn) acquire(ctx context.Context, d election.Decree) error {
 			t.held.Store(&turn)
 			return nil
 		}
-		if !t.waits || !t.Now().Before(until) {
-			t.waits = true
+		if !t.reported || !t.Now().Before(until) {
+			t.reported = true
 			return err
 		}
-		if err := session.Sleep(ctx, turnEvery); err != nil {
+		if err := session.Sleep(ctx, turnPollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// hold keeps the turn to join while this server's etcd is on its way to a
-// vote, and gives it back then: what is left of kubeadm join (the kubelet's
-// certificate, labels, waiting for components) was 11 of 15 s on a test server
-// and hinders nobody. A turn that cannot be given back is taken over by the
-// next after three minutes.
+// hold renews the join turn until this server's etcd member is promoted to a voter, and then releases
+// it. The rest of kubeadm join (the kubelet certificate, labels, waiting for components) took 11 of 15
+// s on a test server, and need not block other servers. If the turn cannot be released, the next
+// server takes it over after three minutes.
 func (t *joinTurn) hold(ctx context.Context, d election.Decree, joined <-chan struct{}) error {
-	look, renew := time.NewTicker(voteEvery), time.NewTicker(session.RenewJoinEvery)
-	defer look.Stop()
+	poll, renew := time.NewTicker(promotionPollInterval), time.NewTicker(session.RenewJoinEvery)
+	defer poll.Stop()
 	defer renew.Stop()
-	for over := false; !over; {
+	for done := false; !done; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-joined:
-			over = true
+			done = true
 		case <-renew.C:
 			err := t.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
 				return t.Fabric.Calls.RenewJoin(ctx, p, *t.held.Load())
 			})
 			if err != nil && ctx.Err() == nil {
-				t.Log.Warn("renewing the turn to join", "error", err)
+				t.Log.Warn("cannot renew the join turn", "error", err)
 			}
-		case <-look.C:
+		case <-poll.C:
 			if votes, err := t.etcd.Votes(ctx); err != nil {
-				t.Log.Debug("asking whether etcd votes", "error", err)
+				t.Log.Debug("cannot check whether the local etcd member is a voter", "error", err)
 			} else if votes {
-				over = true
+				done = true
 				t.Fence.Post(ctx, election.Closed{})
 			}
 		}
@@ -79,9 +78,9 @@ func (t *joinTurn) hold(ctx context.Context, d election.Decree, joined <-chan st
 	return t.release(ctx, d)
 }
 
-// confirm shows before an attempt that the turn is still this server's, or
-// asks for it again: while the last attempt failed, another may have taken it
-// over, or the directory that gave it may have been lost.
+// confirm verifies before each attempt that this server still holds the turn, and reacquires it if
+// not. During a failed attempt, another server may have taken it over, or the directory that granted
+// it may have been lost.
 func (t *joinTurn) confirm(ctx context.Context, d election.Decree) error {
 	err := t.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
 		return t.Fabric.Calls.RenewJoin(ctx, p, *t.held.Load())
@@ -94,12 +93,12 @@ func (t *joinTurn) confirm(ctx context.Context, d election.Decree) error {
 
 func (t *joinTurn) release(ctx context.Context, d election.Decree) error {
 	turn := *t.held.Load()
-	ctx, cancel := context.WithTimeout(ctx, giveBackFor)
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	_ = session.Retry(ctx, func(ctx context.Context) error {
 		return t.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error {
 			return t.Fabric.Calls.ReleaseJoin(ctx, p, turn)
 		})
-	}, func(err error) { t.Log.Warn("giving the turn to join back", "error", err) })
+	}, func(err error) { t.Log.Warn("cannot release the join turn", "error", err) })
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Deps are what the election, kubeadm init and kubeadm join need.
+// Deps are the dependencies of the election, kubeadm init and kubeadm join.
 type Deps struct {
 	Journal seam.Journal
 	CAs     seam.ClusterCAs
@@ -34,21 +34,25 @@ type etcdVoter interface {
 // versionInstaller installs the Kubernetes version that the cluster runs.
 type versionInstaller func(ctx context.Context, version string, controlPlane bool) error
 
-// Components are the components of this package.
+// Components are the parts of this package that the agent runs or serves.
 type Components struct {
-	Voter   *voter
-	Fitness *fitnessWatch
-	Server  *fenceServer
-	Node    *nodeBuilder
+	// Voter takes part in the election.
+	Voter *Voter
+	// Fitness reports whether this server is fit to lead.
+	Fitness *FitnessWatcher
+	// Server handles fence messages from peers, and operator commands.
+	Server *FenceServer
+	// Node runs kubeadm init or kubeadm join.
+	Node *NodeBuilder
 }
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
-	fitness := &fitnessWatch{Session: s, again: make(chan struct{}, 1)}
+	fitness := &FitnessWatcher{Session: s, wake: make(chan struct{}, 1)}
 	return Components{
-		Voter:   &voter{Session: s, cas: d.CAs, fitness: fitness},
+		Voter:   &Voter{Session: s, cas: d.CAs, fitness: fitness},
 		Fitness: fitness,
-		Server:  &fenceServer{Session: s, servers: d.Servers},
-		Node:    &nodeBuilder{Session: s, journal: d.Journal, kubernetes: d.Kubeadm, cas: d.CAs, etcd: d.Etcd, installVersion: d.Version},
+		Server:  &FenceServer{Session: s, servers: d.Servers},
+		Node:    &NodeBuilder{Session: s, journal: d.Journal, kubernetes: d.Kubeadm, cas: d.CAs, etcd: d.Etcd, installVersion: d.Version},
 	}
 }

@@ -13,19 +13,18 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// ErrSuperseded ends a run of the flow; systemd starts the agent again, which
-// begins the new epoch from what is on disk.
-var ErrSuperseded = errors.New("the decree that this run acted by was superseded: the agent starts again")
+// ErrSuperseded ends the agent's run. systemd restarts the agent, which starts the new epoch from the
+// state on disk.
+var ErrSuperseded = errors.New("the current decree was superseded; restarting the agent")
 
-// fenceServer answers for the fence: the messages of other servers, and an operator's
-// orders.
-type fenceServer struct {
+// FenceServer handles fence messages from other servers, and operator commands for the fence.
+type FenceServer struct {
 	*session.Session
-	servers func(context.Context) []member.Status // as status has them
+	servers func(context.Context) []member.Status // the status of all servers
 }
 
-// Fence hands a fence message in and returns the replies for the caller.
-func (s *fenceServer) Fence(ctx context.Context, from agent.Caller, message []byte) ([][]byte, error) {
+// Fence delivers a message to the fence and returns the replies for the caller.
+func (s *FenceServer) Fence(ctx context.Context, from agent.Caller, message []byte) ([][]byte, error) {
 	if !s.Connected.Load() {
 		return nil, fmt.Errorf("this server's fence is still starting: %w", agent.ErrNotReady)
 	}
@@ -53,49 +52,48 @@ func (s *fenceServer) Fence(ctx context.Context, from agent.Caller, message []by
 	return out, nil
 }
 
-// LowerQuorum weighs an operator's order to decide by a majority and, with yes,
-// carries it out. It returns what happens and what it risks, in sentences.
-func (s *fenceServer) LowerQuorum(ctx context.Context, yes bool) ([]string, error) {
-	return s.act(ctx, election.Lower{}, yes)
+// LowerQuorum describes the effects and risks of lowering the quorum to a majority, and lowers it if
+// yes is set.
+func (s *FenceServer) LowerQuorum(ctx context.Context, yes bool) ([]string, error) {
+	return s.runCommand(ctx, election.Lower{}, yes)
 }
 
-// Approve weighs an operator's order to believe the sealed cluster with this CA,
-// and carries it out with yes.
-func (s *fenceServer) Approve(ctx context.Context, yes bool, caHash string) ([]string, error) {
-	return s.act(ctx, election.Approve{CAHash: caHash}, yes)
+// Approve describes the effects of trusting the sealed cluster with this CA, and does so if yes is
+// set.
+func (s *FenceServer) Approve(ctx context.Context, yes bool, caHash string) ([]string, error) {
+	return s.runCommand(ctx, election.Approve{CAHash: caHash}, yes)
 }
 
-// Supersede weighs an operator's order to replace a dead holder of GO, and begins
-// it with yes. In a sealed cluster lost must name the nodes that joined it, all
-// of which are to be reset, or be "none".
-func (s *fenceServer) Supersede(ctx context.Context, yes bool, order election.Supersede, lost string) ([]string, error) {
+// Supersede describes the replacement of a failed GO holder, and starts the vote if yes is set. In a
+// sealed cluster, lost must be "none" or list the nodes that have joined, all of which must be reset.
+func (s *FenceServer) Supersede(ctx context.Context, yes bool, order election.Supersede, lost string) ([]string, error) {
 	if s.Connected.Load() && s.Fabric.Keys.State().Closed {
-		return nil, fmt.Errorf("%w: the door is closed, so servers take no votes by the secret any more; bootstrap restore brings a lost control plane back", agent.ErrRefused)
+		return nil, fmt.Errorf("%w: the join policy is closed, so servers no longer accept votes authenticated by the cluster secret; use bootstrap restore to recover a lost control plane", agent.ErrRefused)
 	}
 	order.LoseCluster = lost != ""
-	told, err := s.act(ctx, order, false)
+	lines, err := s.runCommand(ctx, order, false)
 	if err != nil {
-		return told, err
+		return lines, err
 	}
 	if s.Session.Fence.Decree().Phase == election.PhaseSealed {
 		joined := strings.Join(s.joinedNodes(ctx), ",")
 		if joined == "" {
 			joined = "none"
 		}
-		told = append(told, "visible nodes that joined the cluster and must be reset: "+joined+"; any other such node does not start Kubernetes when it is back")
+		lines = append(lines, "reachable nodes that joined the cluster and must be reset: "+joined+"; unreachable nodes that joined will not start Kubernetes when they return")
 		if joined != lost {
-			return told, fmt.Errorf("%w: the nodes to be reset are %s, --lose-cluster names %s: name exactly those", agent.ErrRefused, joined, lost)
+			return lines, fmt.Errorf("%w: --lose-cluster must list exactly the nodes to be reset: expected %s, got %s", agent.ErrRefused, joined, lost)
 		}
 	}
 	if !yes {
-		return told, nil
+		return lines, nil
 	}
-	_, err = s.act(ctx, order, true)
-	return append(told, "The vote has started; bootstrap status shows what it lacks, and the new leader once it is decided."), err
+	_, err = s.runCommand(ctx, order, true)
+	return append(lines, "The vote has started. Run bootstrap status to see its progress and the new leader."), err
 }
 
-// joinedNodes names the servers in sight that have a node of Kubernetes, sorted.
-func (s *fenceServer) joinedNodes(ctx context.Context) []string {
+// joinedNodes returns the sorted names of the reachable servers that have joined Kubernetes.
+func (s *FenceServer) joinedNodes(ctx context.Context) []string {
 	var names []string
 	for _, st := range s.servers(ctx) {
 		if st.NodeCA != "" {
@@ -106,11 +104,11 @@ func (s *fenceServer) joinedNodes(ctx context.Context) []string {
 	return names
 }
 
-func (s *fenceServer) act(ctx context.Context, e election.Event, yes bool) ([]string, error) {
+func (s *FenceServer) runCommand(ctx context.Context, e election.Event, yes bool) ([]string, error) {
 	if !s.Connected.Load() {
 		return nil, fmt.Errorf("this server's fence is still starting: %w", agent.ErrNotReady)
 	}
-	weighed, refused, err := s.Session.Fence.Order(ctx, e, yes)
+	outcome, refused, err := s.Session.Fence.Order(ctx, e, yes)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", err, agent.ErrNotReady)
@@ -118,23 +116,25 @@ func (s *fenceServer) act(ctx context.Context, e election.Event, yes bool) ([]st
 		return nil, fmt.Errorf("%w: %w", agent.ErrRefused, refused)
 	}
 	if yes {
-		s.Log.Warn("an operator's act", "act", fmt.Sprintf("%T%+v", e, e))
+		s.Log.Warn("operator command", "act", fmt.Sprintf("%T%+v", e, e))
 	}
-	told := slices.Clone(weighed.Effects)
-	for _, danger := range weighed.Risks {
-		told = append(told, "DANGER: "+danger)
+	lines := slices.Clone(outcome.Effects)
+	for _, danger := range outcome.Risks {
+		lines = append(lines, "DANGER: "+danger)
 	}
-	return told, nil
+	return lines, nil
 }
 
-// FenceQuestion is what a member makes of a message to its fence once the door is closed. Anybody
-// with the secret may have sent it, so it is answered, and nothing in it is believed.
+// FenceQuestion reduces a fence message to an anonymous query. It is used once the join policy is
+// closed: anyone with the cluster secret could have sent the message, so it is answered but its
+// contents are not trusted.
 func FenceQuestion(m election.Message) (election.Sender, election.Message) {
 	return election.Sender{Inst: member.UnknownInst(""), HW: member.UnknownHW},
 		election.Message{Version: m.Version, Kind: election.MsgAsk, SpecID: m.SpecID, Joining: true}
 }
 
-// acknowledges is the same for an answer: it counts if it tells no more than was sent.
+// acknowledges is the counterpart of FenceQuestion for replies. It accepts a reply only if it adds
+// nothing to the message that was sent.
 func acknowledges(answer, sent election.Message) bool {
 	return answer.Kind == election.MsgTell && answer.Sealed == sent.Sealed && len(answer.Decided) <= len(sent.Decided) && answer.Lowered == sent.Lowered
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// voter takes part in the election for this server: it tells the fence whom gossip sees,
-// carries its messages, and shows what it decides.
-type voter struct {
+// Voter represents this server in the election. It reports gossip peers to the fence, delivers the
+// fence's messages, and publishes its decisions.
+type Voter struct {
 	*session.Session
 	cas     seam.ClusterCAs
-	fitness *fitnessWatch
-	reached milestone // as the journal was last told; of the fence alone
+	fitness *FitnessWatcher
+	reached milestone // last logged; accessed only by the fence's goroutine
 }
 
-// Start gives the core its state and what this server brings.
-func (v *voter) Start(ctx context.Context, work *errgroup.Group, s seam.Settled) {
+// Start runs the election core with its persisted state and this server's identity.
+func (v *Voter) Start(ctx context.Context, work *errgroup.Group, s seam.Settled) {
 	cfg := election.FromSpec(v.Cluster.Spec)
 	self := election.Self{Name: s.Node.Name, Address: s.Node.Private, Eligible: s.Eligible}
 	f := session.NewFence(v.Board, election.New(cfg, self, s.State), session.FenceEffects{
@@ -33,7 +33,7 @@ func (v *voter) Start(ctx context.Context, work *errgroup.Group, s seam.Settled)
 	v.Fence = f
 	work.Go(func() error { return f.Run(ctx) })
 
-	if s.Evidence != "" { // before Start: it decides whether this server votes
+	if s.Evidence != "" { // must precede Start: it determines whether this server votes
 		f.Post(ctx, election.Evidence{What: s.Evidence})
 	}
 	f.Post(ctx, election.Start{Boot: s.Boot, Run: rand.Text(), GoConfirmed: s.Stands})
@@ -42,9 +42,9 @@ func (v *voter) Start(ctx context.Context, work *errgroup.Group, s seam.Settled)
 	}
 }
 
-// nominate makes this server one that may be proposed. It runs beside the roll
-// call: keys take their time, and a full disk is no reason not to vote.
-func (v *voter) nominate(ctx context.Context, void []string) error {
+// nominate makes this server a candidate. It runs concurrently with the roll call, because generating
+// keys is slow and a full disk must not prevent voting.
+func (v *Voter) nominate(ctx context.Context, void []string) error {
 	return v.Board.Retry(ctx, func(context.Context) error {
 		candidate, err := v.candidate(void)
 		if err == nil {
@@ -54,15 +54,16 @@ func (v *voter) nominate(ctx context.Context, void []string) error {
 	})
 }
 
-// candidate makes the CAs that this server would lead with, and pins them.
-func (v *voter) candidate(void []string) (election.Leader, error) {
+// candidate generates the CAs that this server would use as leader, and returns their hashes with its
+// identity.
+func (v *Voter) candidate(void []string) (election.Leader, error) {
 	caHash, err := v.cas.EnsureAuthorities(void)
 	if err != nil {
-		return election.Leader{}, fmt.Errorf("making the cluster's CAs beforehand: %w", err)
+		return election.Leader{}, fmt.Errorf("cannot pre-generate the cluster CAs: %w", err)
 	}
 	agentCAHash, err := v.Fabric.Trust.EnsureAgentCA()
 	if err != nil {
-		return election.Leader{}, fmt.Errorf("making the agent CA beforehand: %w", err)
+		return election.Leader{}, fmt.Errorf("cannot pre-generate the agent CA: %w", err)
 	}
 	return election.Leader{
 		HW: v.Self.HW, Inst: v.Self.Inst, Name: v.Self.Node.Name, Address: v.Self.Node.Private,
@@ -70,11 +71,11 @@ func (v *voter) candidate(void []string) (election.Leader, error) {
 	}, nil
 }
 
-// send delivers a message to an instance at the address gossip knows.
-func (v *voter) send(ctx context.Context, to string, m election.Message) ([]election.Received, error) {
+// send delivers a message to an instance at its gossip address.
+func (v *Voter) send(ctx context.Context, to string, m election.Message) ([]election.Received, error) {
 	p, ok := v.Peer(to)
 	if !ok {
-		return nil, fmt.Errorf("instance %s is not visible", to)
+		return nil, fmt.Errorf("instance %s is unreachable", to)
 	}
 	data, err := election.EncodeMessage(m)
 	if err != nil {
@@ -88,7 +89,7 @@ func (v *voter) send(ctx context.Context, to string, m election.Message) ([]elec
 	for _, r := range replies {
 		answer, err := election.DecodeMessage(r)
 		if err != nil {
-			return nil, fmt.Errorf("answer of %s: %w", p.Address, err)
+			return nil, fmt.Errorf("invalid reply from %s: %w", p.Address, err)
 		}
 		if v.JoinPolicyClosed() && !acknowledges(answer, m) {
 			continue
@@ -99,14 +100,15 @@ func (v *voter) send(ctx context.Context, to string, m election.Message) ([]elec
 	return out, nil
 }
 
-// WatchPeers tells the core whom gossip sees.
-func (v *voter) WatchPeers(ctx context.Context) error {
+// WatchPeers reports changes in the gossip peers to the election core.
+func (v *Voter) WatchPeers(ctx context.Context) error {
 	for {
 		var view election.View
 		peers := v.Fabric.Gossip.Peers()
 		v.Absences.Observe(peers, v.Now())
 		for _, p := range peers {
-			// This instance at another address is for the core to judge: a copied disk.
+			// Include this instance if it appears at another address, so that the core can detect a
+			// cloned disk.
 			if p.Inst != v.Self.Inst || p.Address != v.Self.Node.Private {
 				view.Peers = append(view.Peers, election.Peer{Inst: p.Inst, HW: p.HW, Address: p.Address, Eligible: p.Eligible, Joining: p.Joining})
 			}
@@ -120,20 +122,20 @@ func (v *voter) WatchPeers(ctx context.Context) error {
 	}
 }
 
-// milestone is what the journal is told of a decree.
+// milestone is the part of a decree whose changes are logged.
 type milestone struct {
 	phase  election.Phase
 	epoch  uint64
 	leader string
-	quorum bool // enough votes are here
+	quorum bool // enough votes are present
 }
 
-// logDecree writes a line when something is decided, and when enough votes are
-// here for the first time or no longer: what came when is read from the journal.
-func (v *voter) logDecree(d election.Decree) {
+// logDecree logs each decision, and each time quorum is reached or lost, so that the sequence of
+// events can be reconstructed from the log.
+func (v *Voter) logDecree(d election.Decree) {
 	now := milestone{phase: d.Phase, epoch: d.Epoch, leader: d.Leader.Name, quorum: d.Votes >= d.Quorum}
 	if d.Phase == election.PhaseGo || d.Phase == election.PhaseSealed {
-		now.quorum = false // nothing is waiting for votes
+		now.quorum = false // votes no longer matter
 	}
 	if now == v.reached {
 		return
@@ -142,12 +144,12 @@ func (v *voter) logDecree(d election.Decree) {
 	v.Log.Info("decree", "phase", d.Phase, "epoch", d.Epoch, "leader", d.Leader.Name, "votes", d.Votes, "quorum", d.Quorum, "expect", d.Expect)
 }
 
-// decreeChanged shows the decree in status, in the journal and in the gossip flags.
-func (v *voter) decreeChanged(d election.Decree) {
+// decreeChanged publishes the decree in the status, the log and the gossip flags.
+func (v *Voter) decreeChanged(d election.Decree) {
 	v.logDecree(d)
 	v.Board.Update(func(s *member.Status) {
 		if s.Decree.Votes != d.Votes || s.Decree.Leader != d.Leader.Inst {
-			v.fitness.lookAgain()
+			v.fitness.recheck()
 		}
 		s.Decree = member.Decree{
 			State: string(d.Phase), Epoch: d.Epoch, Leader: d.Leader.Inst, LeaderName: d.Leader.Name,
@@ -160,8 +162,8 @@ func (v *voter) decreeChanged(d election.Decree) {
 	})
 }
 
-// WatchEpoch ends the run when the decree that it acts by is superseded.
-func (v *voter) WatchEpoch(ctx context.Context, epoch uint64) error {
+// WatchEpoch returns ErrSuperseded when a later epoch supersedes the given one.
+func (v *Voter) WatchEpoch(ctx context.Context, epoch uint64) error {
 	d, err := v.Fence.Await(ctx, func(d election.Decree, _ string) bool { return d.Epoch > epoch })
 	if err != nil {
 		return nil

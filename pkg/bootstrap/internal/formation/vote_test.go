@@ -12,10 +12,10 @@ import (
 	"github.com/mustermetal/muster/pkg/election"
 )
 
-// The journal has one line for each decision, and one when enough votes are here.
+// One line is logged for each decision, and one when quorum is reached.
 func TestDecreeIsInTheJournal(t *testing.T) {
 	var out strings.Builder
-	v := &voter{Session: session.New(session.Deps{Log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
+	v := &Voter{Session: session.New(session.Deps{Log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
 		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
 			if a.Key == slog.TimeKey {
 				return slog.Attr{}

@@ -17,115 +17,116 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// announcer owns the BGP speaker of this server and its plan. Routers take one session
-// from a server, so Elastic IPs and Services share the speaker.
-type announcer struct {
+// Announcer manages this server's BGP speaker and its plan. Routers accept only one session per
+// server, so Elastic IPs and Services share the speaker.
+type Announcer struct {
 	*session.Session
-	speaker seam.Speaker
-	pods    seam.StaticPods
-	servers func(context.Context) []member.Status // as status has them
-	heard   turns.LastSeen
-	wake    chan struct{} // holds one
+	speaker  seam.Speaker
+	pods     seam.StaticPods
+	servers  func(context.Context) []member.Status // the status of all servers
+	lastSeen turns.LastSeen
+	wake     chan struct{} // capacity 1
 
 	mu       sync.Mutex
-	services []plan.ServiceAddress // nil until they are known
-	over     bool                  // the cluster took this server out
+	services []plan.ServiceAddress // nil until known
+	disabled bool                  // this server was removed from the cluster
 }
 
 const (
-	// speakerLook is how often the speaker is asked for its sessions.
-	speakerLook = 2 * time.Second
-	// speakerPatience is how long it may take to answer.
-	speakerPatience = 5 * time.Second
-	// speakerTurn is how often the other servers are asked whose turn it is.
-	speakerTurn = 5 * time.Second
-	// speakerBack is how long they wait at most for the sessions of one that started anew.
-	speakerBack = 30 * time.Second
+	// speakerPollInterval is how often the speaker's sessions are queried.
+	speakerPollInterval = 2 * time.Second
+	// speakerTimeout limits one query to the speaker.
+	speakerTimeout = 5 * time.Second
+	// turnPollInterval is how often an outdated speaker's server checks whether it may restart it.
+	turnPollInterval = 5 * time.Second
+	// sessionRecoveryTimeout is how long other servers wait for a restarted speaker's sessions.
+	sessionRecoveryTimeout = 30 * time.Second
 )
 
-// Run has the speaker run by the plan of this server until ctx ends.
-func (a *announcer) Run(ctx context.Context, controlPlane bool) {
+// Run keeps the speaker in sync with this server's plan until ctx is cancelled.
+func (a *Announcer) Run(ctx context.Context, controlPlane bool) {
 	elasticIPs, services := plan.Announces(a.Cluster.Spec, a.Self.Device, controlPlane)
 	former, planned, err := a.speaker.Planned()
 	if err != nil {
-		a.Log.Warn("the former plan of the BGP speaker", "error", err)
+		a.Log.Warn("cannot read the BGP speaker's previous plan", "error", err)
 	}
 	if !elasticIPs && !services {
 		spec := a.Cluster.Spec
-		// kube-vip may not be able to take over, or not yet: elasticIPs ends the speaker then.
-		heir := controlPlane && spec.Network.BGP.ControlPlane == cluster.SpeakerKubeVIP && len(plan.ControlPlaneIPs(spec)) > 0
-		if planned && !heir { // by a former cluster file
-			a.insist(ctx, a.speaker.Stop)
+		// kube-vip may not be able to take over yet, or at all, so ElasticIPs stops the speaker
+		// instead.
+		handsOver := controlPlane && spec.Network.BGP.ControlPlane == cluster.SpeakerKubeVIP && len(plan.ControlPlaneIPs(spec)) > 0
+		if planned && !handsOver { // left over from a previous cluster file
+			a.retry(ctx, a.speaker.Stop)
 		}
 		return
 	}
 	a.mu.Lock()
-	if a.services == nil { // what this agent has not read yet stays announced
+	if a.services == nil { // keep announcing the previous addresses until Services are read
 		a.services = former
 	}
 	a.mu.Unlock()
-	old, news := false, true
-	for !a.isOver() {
+	outdated, changed := false, true
+	for !a.isDisabled() {
 		switch {
-		case old && a.isTurn(ctx):
+		case outdated && a.mayRestart(ctx):
 			before := a.sessions()
-			old = !a.insist(ctx, func(ctx context.Context) error { return a.speaker.Renew(ctx, a.plan(elasticIPs, services)) })
+			outdated = !a.retry(ctx, func(ctx context.Context) error { return a.speaker.Renew(ctx, a.plan(elasticIPs, services)) })
 			a.awaitSessions(ctx, before)
-		case !old && news:
-			a.insist(ctx, func(ctx context.Context) (err error) {
-				old, err = a.start(ctx, a.plan(elasticIPs, services))
+		case !outdated && changed:
+			a.retry(ctx, func(ctx context.Context) (err error) {
+				outdated, err = a.start(ctx, a.plan(elasticIPs, services))
 				return err
 			})
 		}
-		a.tellOld(old)
-		pause := speakerLook
-		if old {
-			pause = speakerTurn
-		} else if s := a.Board.Read(); !news && s.Phase == member.Ready && !slices.ContainsFunc(s.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" }) {
-			pause = session.MaxRetryDelay // nothing is expected
+		a.setOutdated(outdated)
+		pause := speakerPollInterval
+		if outdated {
+			pause = turnPollInterval
+		} else if s := a.Board.Read(); !changed && s.Phase == member.Ready && !slices.ContainsFunc(s.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" }) {
+			pause = session.MaxRetryDelay // no change is expected
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-a.wake:
-			news = true
+			changed = true
 		case <-time.After(pause):
-			news = false
+			changed = false
 		}
 		a.Refresh(ctx)
 	}
-	a.silence(ctx) // it may have been started after end
+	a.stopSpeaker(ctx) // the speaker may have been started after Disable
 }
 
-// Disable stops the speaker for good. It does not depend on keep, which a server that was taken
-// out may never come to.
-func (a *announcer) Disable(ctx context.Context) {
+// Disable stops the speaker permanently. It does not rely on Run, which a removed server may never
+// reach.
+func (a *Announcer) Disable(ctx context.Context) {
 	a.mu.Lock()
-	first := !a.over
-	a.over = true
+	first := !a.disabled
+	a.disabled = true
 	a.mu.Unlock()
 	if !first {
 		return
 	}
-	a.Log.Warn("this server was removed from the cluster, and announces nothing any more")
-	a.silence(ctx)
-	a.nudge()
+	a.Log.Warn("this server was removed from the cluster; withdrawing all BGP announcements")
+	a.stopSpeaker(ctx)
+	a.wakeUp()
 }
 
-func (a *announcer) silence(ctx context.Context) {
-	a.insist(ctx, a.speaker.Stop)
-	a.Refresh(ctx) // what it announced is in status
+func (a *Announcer) stopSpeaker(ctx context.Context) {
+	a.retry(ctx, a.speaker.Stop)
+	a.Refresh(ctx) // clear the announced addresses from the status
 	a.Board.Update(func(s *member.Status) { s.Network.Peers = nil })
 }
 
-func (a *announcer) isOver() bool {
+func (a *Announcer) isDisabled() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.over
+	return a.disabled
 }
 
-// plan is what the speaker is to do now.
-func (a *announcer) plan(elasticIPs, services bool) plan.Announcement {
+// plan returns the speaker's desired configuration.
+func (a *Announcer) plan(elasticIPs, services bool) plan.Announcement {
 	p := plan.AnnouncementFor(a.Cluster.Spec, a.Self.Device, a.Self.Inst)
 	if !elasticIPs {
 		p = p.ForServices()
@@ -138,28 +139,28 @@ func (a *announcer) plan(elasticIPs, services bool) plan.Announcement {
 	return p
 }
 
-// announce takes the addresses of Services that this server may announce.
-func (a *announcer) announce(list []plan.ServiceAddress) {
+// announce sets the Service addresses that this server may announce.
+func (a *Announcer) announce(list []plan.ServiceAddress) {
 	a.mu.Lock()
 	same := a.services != nil && slices.Equal(a.services, list)
 	a.services = list
 	a.mu.Unlock()
 	if !same {
-		a.nudge()
+		a.wakeUp()
 	}
 }
 
-// nudge has keep look at once.
-func (a *announcer) nudge() {
+// wakeUp makes Run reconcile immediately.
+func (a *Announcer) wakeUp() {
 	select {
 	case a.wake <- struct{}{}:
-	default: // it is about to look anyway
+	default: // a wake-up is already pending
 	}
 }
 
-// start gives the speaker a plan, and says whether it is too old to know Services. A
-// kube-vip of a former cluster file gives way.
-func (a *announcer) start(ctx context.Context, p plan.Announcement) (old bool, err error) {
+// start applies a plan to the speaker, and reports whether the speaker is too old to support Services.
+// It first removes any kube-vip pod left over from a previous cluster file.
+func (a *Announcer) start(ctx context.Context, p plan.Announcement) (outdated bool, err error) {
 	if err := a.pods.SetStaticPod(layout.KubeVIP, nil); err != nil {
 		return false, err
 	}
@@ -169,26 +170,26 @@ func (a *announcer) start(ctx context.Context, p plan.Announcement) (old bool, e
 	return false, err
 }
 
-func (a *announcer) insist(ctx context.Context, do func(context.Context) error) bool {
+func (a *Announcer) retry(ctx context.Context, do func(context.Context) error) bool {
 	return a.Board.Retry(ctx, func(ctx context.Context) error {
 		if err := do(ctx); err != nil {
-			return fmt.Errorf("the BGP speaker: %w", err)
+			return fmt.Errorf("BGP speaker: %w", err)
 		}
 		return nil
 	}) == nil
 }
 
-// ask waits no longer for the speaker than one that works takes.
-func (a *announcer) ask(ctx context.Context) (seam.SpeakerState, error) {
-	ctx, end := context.WithTimeout(ctx, speakerPatience)
+// queryState queries the speaker, with a timeout that a healthy speaker always meets.
+func (a *Announcer) queryState(ctx context.Context) (seam.SpeakerState, error) {
+	ctx, end := context.WithTimeout(ctx, speakerTimeout)
 	defer end()
 	return a.speaker.State(ctx)
 }
 
-// Refresh keeps in status what the speaker says. Of one that does not answer nothing is known:
-// as a rule its sessions have ended.
-func (a *announcer) Refresh(ctx context.Context) {
-	state, err := a.ask(ctx)
+// Refresh copies the speaker's state to the status. If the speaker does not respond, its sessions are
+// reported as unknown; usually they are down.
+func (a *Announcer) Refresh(ctx context.Context) {
+	state, err := a.queryState(ctx)
 	if ctx.Err() != nil {
 		return
 	}
@@ -211,8 +212,8 @@ func (a *announcer) Refresh(ctx context.Context) {
 	})
 }
 
-// sessions is how many are up.
-func (a *announcer) sessions() (up int) {
+// sessions returns the number of established BGP sessions.
+func (a *Announcer) sessions() (up int) {
 	for _, p := range a.Board.Read().Network.Peers {
 		if p.State == "established" {
 			up++
@@ -221,40 +222,41 @@ func (a *announcer) sessions() (up int) {
 	return up
 }
 
-// awaitSessions returns when as many are up as before. Until then this server's turn lasts:
-// with those of the next one gone, too, the Elastic IP could have no route at all.
-func (a *announcer) awaitSessions(ctx context.Context, before int) {
-	for began := a.Now(); a.Now().Sub(began) < speakerBack && session.Sleep(ctx, time.Second) == nil; {
+// awaitSessions waits until as many sessions are established as before the restart. This server keeps
+// its turn until then: if the next server's sessions went down too, the Elastic IP could be left
+// without a route.
+func (a *Announcer) awaitSessions(ctx context.Context, before int) {
+	for began := a.Now(); a.Now().Sub(began) < sessionRecoveryTimeout && session.Sleep(ctx, time.Second) == nil; {
 		if a.Refresh(ctx); a.sessions() >= before {
 			return
 		}
 	}
 }
 
-// tellOld keeps in status whether the speaker is too old.
-func (a *announcer) tellOld(old bool) {
-	if old != a.Board.Read().Network.OldSpeaker {
-		a.Board.Update(func(s *member.Status) { s.Network.OldSpeaker = old })
+// setOutdated records in the status whether the speaker is outdated.
+func (a *Announcer) setOutdated(outdated bool) {
+	if outdated != a.Board.Read().Network.OldSpeaker {
+		a.Board.Update(func(s *member.Status) { s.Network.OldSpeaker = outdated })
 	}
 }
 
-// isTurn says whether an old speaker may start anew now. That costs the routes of this
-// server for a moment, so one server does it at a time.
-func (a *announcer) isTurn(ctx context.Context) bool {
+// mayRestart reports whether an outdated speaker may be restarted now. A restart briefly withdraws
+// this server's routes, so servers restart their speakers one at a time.
+func (a *Announcer) mayRestart(ctx context.Context) bool {
 	step, why := a.turn(a.servers(ctx))
 	if step == turns.AgentFirst {
-		a.Log.Info("the BGP speaker is older than the agent, and starts anew")
+		a.Log.Info("the BGP speaker is older than the agent; restarting it")
 	} else {
-		a.Log.Debug("the BGP speaker is older than the agent, and starts anew later", "waits_for", why)
+		a.Log.Debug("the BGP speaker is older than the agent; waiting to restart it", "waits_for", why)
 	}
 	return step == turns.AgentFirst
 }
 
-// turn is in the order in which agents are exchanged, and by the same rule: each server
-// waits until all before it have a speaker that knows the plan, and are Ready.
-func (a *announcer) turn(servers []member.Status) (step turns.AgentStep, why string) {
+// turn applies the order and rules of agent upgrades: each server waits until all servers before it
+// are Ready and have an up-to-date speaker.
+func (a *Announcer) turn(servers []member.Status) (step turns.AgentStep, why string) {
 	const former, current = "former", "current"
-	others := a.heard.Others(servers, a.Self.Inst, a.Now(), func(s member.Status) member.AgentStatus {
+	others := a.lastSeen.Others(servers, a.Self.Inst, a.Now(), func(s member.Status) member.AgentStatus {
 		if s.Network.OldSpeaker {
 			return member.AgentStatus{SHA256: former}
 		}
@@ -266,10 +268,10 @@ func (a *announcer) turn(servers []member.Status) (step turns.AgentStep, why str
 	return step, why
 }
 
-// Stop withdraws everything, and gives the routers the time to act on it where this server
-// served.
-func (a *announcer) Stop(ctx context.Context) error {
-	state, err := a.ask(ctx)
+// Stop withdraws all announcements. If this server was announcing Services, it then gives the routers
+// time to converge.
+func (a *Announcer) Stop(ctx context.Context) error {
+	state, err := a.queryState(ctx)
 	serves := err == nil && state.Services > 0
 	if err := a.speaker.Stop(ctx); err != nil {
 		return err

@@ -9,15 +9,15 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// addressAssigner gives Services their addresses.
-type addressAssigner struct {
+// AddressAssigner assigns addresses to LoadBalancer Services.
+type AddressAssigner struct {
 	*session.Session
 	assigner seam.Assigner
 }
 
-// Run runs on every control plane: which of them gives an address does not
-// matter.
-func (a *addressAssigner) Run(ctx context.Context) error {
+// Run assigns addresses until ctx is cancelled. It runs on every control plane, because any of them
+// may assign an address.
+func (a *AddressAssigner) Run(ctx context.Context) error {
 	if a.Cluster.Spec.Network.BGP.Services != cluster.ServicesBuiltin {
 		return nil
 	}

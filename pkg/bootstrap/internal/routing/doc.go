@@ -1,4 +1,4 @@
-// Package routing decides what traffic reaches this server. It installs the routes to the top-of-rack
-// routers and the firewall, holds the Elastic IPs on lo while the local API server is healthy, assigns
-// and announces the addresses of LoadBalancer Services, and owns the plan of the BGP speaker.
+// Package routing controls which traffic reaches this server. It installs the firewall and the routes
+// to the top-of-rack routers, holds the Elastic IPs on lo while the local API server is healthy,
+// assigns and announces the addresses of LoadBalancer Services, and configures the BGP speaker.
 package routing

@@ -19,34 +19,33 @@ import (
 	"github.com/mustermetal/muster/pkg/speakers"
 )
 
-// WithdrawHead is the time that routers get to stop sending before the address
-// goes (measured in docs/testing.md: a withdrawal is in the router's table
-// within 100 ms).
+// WithdrawHead is the withdrawal delay: the time that routers get to stop sending traffic before an
+// address is removed. In measurements, a withdrawal reaches the router's table within 100 ms.
 const WithdrawHead = 200 * time.Millisecond
 
-// elasticIPs holds the Elastic IPs of a control plane.
-type elasticIPs struct {
+// ElasticIPs manages the Elastic IPs of a control plane.
+type ElasticIPs struct {
 	*session.Session
-	network    seam.Network
-	speaker    seam.Speaker
-	announcer  *announcer
-	health     seam.Health
-	pods       seam.StaticPods
-	differs    func(context.Context) bool // its etcd has other data than the majority
-	aside      atomic.Bool                // they are withdrawn for upkeep, healthy or not
-	announcers sync.WaitGroup             // what holds them, and what announces on this server
+	network      seam.Network
+	speaker      seam.Speaker
+	announcer    *Announcer
+	health       seam.Health
+	pods         seam.StaticPods
+	etcdDiverged func(context.Context) bool // the local etcd data differs from the majority's
+	suspended    atomic.Bool                // withdrawn for upkeep, regardless of health
+	announcers   sync.WaitGroup             // the tasks that hold or announce addresses
 }
 
-// Go runs something that holds or announces addresses.
-func (e *elasticIPs) Go(run func()) { e.announcers.Go(run) }
+// Go starts a task that holds or announces addresses.
+func (e *ElasticIPs) Go(run func()) { e.announcers.Go(run) }
 
-// Wait returns when everything that holds or announces addresses has ended.
-func (e *elasticIPs) Wait() { e.announcers.Wait() }
+// Wait blocks until all tasks that were started with Go have returned.
+func (e *ElasticIPs) Wait() { e.announcers.Wait() }
 
-// Run keeps the EIP rule: the address is on lo only while this server's own API server is
-// healthy. Healthy: address, then announce. Unhealthy: withdraw, a moment, delete, destroy
-// sockets bound to it.
-func (e *elasticIPs) Run(ctx context.Context) {
+// Run keeps the Elastic IPs on lo only while the local API server is healthy. When it becomes healthy,
+// Run adds the addresses and then announces them. When it becomes unhealthy, Run withdraws them, waits
+// briefly, removes them, and destroys the sockets that are bound to them.
+func (e *ElasticIPs) Run(ctx context.Context) {
 	prefixes := plan.ControlPlaneIPs(e.Cluster.Spec)
 	if len(prefixes) == 0 {
 		return
@@ -64,10 +63,10 @@ func (e *elasticIPs) Run(ctx context.Context) {
 	for watched {
 		e.Log.Info("API server", "healthy", healthy)
 		if !healthy {
-			healthy, watched = e.insistOnDrop(ctx, prefixes, health)
+			healthy, watched = e.dropUntilHealthChanges(ctx, prefixes, health)
 			continue
 		}
-		if e.differs(ctx) {
+		if e.etcdDiverged(ctx) {
 			select {
 			case healthy, watched = <-health:
 			case <-time.After(session.MaxRetryDelay):
@@ -82,9 +81,9 @@ func (e *elasticIPs) Run(ctx context.Context) {
 	}
 }
 
-// insistOnDrop takes the Elastic IPs away, again where that failed, until it hears of
-// the API server's health anew, and returns what it heard.
-func (e *elasticIPs) insistOnDrop(ctx context.Context, prefixes []netip.Prefix, health <-chan bool) (healthy, watched bool) {
+// dropUntilHealthChanges removes the Elastic IPs, retrying on failure, and returns the next health
+// report of the API server.
+func (e *ElasticIPs) dropUntilHealthChanges(ctx context.Context, prefixes []netip.Prefix, health <-chan bool) (healthy, watched bool) {
 	var failed error
 	defer func() {
 		if failed != nil {
@@ -110,27 +109,27 @@ func (e *elasticIPs) insistOnDrop(ctx context.Context, prefixes []netip.Prefix, 
 	}
 }
 
-// warnOfFilter says in the journal that the Elastic IPs will be held in vain,
-// whenever that is news. The setting is the administrator's, so it is left alone.
-func (e *elasticIPs) warnOfFilter(prefixes []netip.Prefix, said string) string {
+// warnOfFilter logs a warning if the reverse path filter would drop traffic to the Elastic IPs, unless
+// the same warning was already logged. The setting belongs to the administrator, so it is not changed.
+func (e *ElasticIPs) warnOfFilter(prefixes []netip.Prefix, lastWarning string) string {
 	if !slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
-		return said // IPv6 has no such filter
+		return lastWarning // IPv6 has no reverse path filter sysctl
 	}
 	text, err := e.network.RPFilterWarning(e.Self.Node.Private)
 	if err != nil {
-		e.Log.Debug("reading the reverse path filter", "error", err)
-		return said
+		e.Log.Debug("cannot read the reverse path filter setting", "error", err)
+		return lastWarning
 	}
-	if text != "" && text != said {
+	if text != "" && text != lastWarning {
 		e.Log.Warn("Elastic IP", "note", text)
 	}
 	return text
 }
 
-func (e *elasticIPs) drop(ctx context.Context, prefixes []netip.Prefix) error {
+func (e *ElasticIPs) drop(ctx context.Context, prefixes []netip.Prefix) error {
 	onLo, err := e.network.Addresses()
 	if err != nil {
-		return fmt.Errorf("reading lo: %w", err)
+		return fmt.Errorf("listing the addresses on lo: %w", err)
 	}
 	if len(onLo) > 0 {
 		e.withhold(ctx, prefixes, true)
@@ -144,42 +143,43 @@ func (e *elasticIPs) drop(ctx context.Context, prefixes []netip.Prefix) error {
 			return fmt.Errorf("removing the Elastic IP %s from lo: %w", p, err)
 		}
 	}
-	// The addresses are gone, which alone keeps them from being announced.
+	// The addresses are no longer on lo, which is enough to keep them from being announced.
 	e.withhold(ctx, prefixes, false)
 	return nil
 }
 
-// withhold orders the speaker to withdraw, or ends the order. Health ends it
-// too: an agent that died, or failed, between the two orders left one behind,
-// and the speaker keeps to it. A speaker that does not run holds nothing back.
-func (e *elasticIPs) withhold(ctx context.Context, prefixes []netip.Prefix, held bool) {
+// withhold tells the speaker to withdraw the prefixes, or lifts that hold. The hold is also lifted
+// whenever the API server becomes healthy, because the speaker keeps a hold that a crashed or failed
+// agent left behind. Errors are only logged, because a speaker that is not running has no holds.
+func (e *ElasticIPs) withhold(ctx context.Context, prefixes []netip.Prefix, held bool) {
 	for _, p := range prefixes {
-		if err := e.speaker.Withhold(ctx, p, held || e.aside.Load()); err != nil {
-			e.Log.Debug("telling the speaker", "prefix", p, "withhold", held, "error", err)
+		if err := e.speaker.Withhold(ctx, p, held || e.suspended.Load()); err != nil {
+			e.Log.Debug("cannot update the BGP speaker", "prefix", p, "withhold", held, "error", err)
 		}
 	}
 }
 
-// Suspend withdraws the Elastic IPs until end is called, whenever another control plane
-// announces them. Health alone would leave clients with an API server whose etcd restarts.
-func (e *elasticIPs) Suspend(ctx context.Context) (end func()) {
-	set := func(aside bool) {
-		e.aside.Store(aside)
+// Suspend withdraws the Elastic IPs until end is called, but only while another control plane is
+// announcing them. Health checks alone would leave clients connected to an API server whose etcd is
+// restarting.
+func (e *ElasticIPs) Suspend(ctx context.Context) (end func()) {
+	set := func(suspended bool) {
+		e.suspended.Store(suspended)
 		e.withhold(ctx, plan.ControlPlaneIPs(e.Cluster.Spec), false)
 	}
 	set(e.announcedElsewhere(ctx))
 	_ = session.Sleep(ctx, WithdrawHead)
-	while, cancel := context.WithCancel(ctx)
+	watchCtx, cancel := context.WithCancel(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
-		for session.Sleep(while, session.MaxRetryDelay) == nil {
+		for session.Sleep(watchCtx, session.MaxRetryDelay) == nil {
 			set(e.announcedElsewhere(ctx))
 		}
 	})
 	return func() { cancel(); watch.Wait(); set(false) }
 }
 
-func (e *elasticIPs) announcedElsewhere(ctx context.Context) bool {
+func (e *ElasticIPs) announcedElsewhere(ctx context.Context) bool {
 	planes := slices.DeleteFunc(slices.Clone(e.Fabric.Gossip.Peers()), func(p seam.Peer) bool { return !p.ControlPlane || p.Inst == e.Self.Inst })
 	return slices.ContainsFunc(e.Query(ctx, planes), func(a session.Reply) bool {
 		n := a.Status.Network
@@ -187,20 +187,20 @@ func (e *elasticIPs) announcedElsewhere(ctx context.Context) bool {
 	})
 }
 
-// startKubeVIP gives the kubelet the pod that announces in the speaker's place. It
-// waits for the API server of this server: before, the file would fail kubeadm's
-// checks, and kube-vip, which puts the Elastic IP on lo itself, would make a server
-// that joins talk to itself.
-func (e *elasticIPs) startKubeVIP(ctx context.Context, routerID netip.Addr) {
+// startKubeVIP installs the kube-vip static pod, which replaces the built-in speaker. It must be
+// called only after the local API server is healthy. Any earlier, the manifest would fail kubeadm's
+// preflight checks, and a joining server would connect to itself, because kube-vip adds the Elastic IP
+// to lo.
+func (e *ElasticIPs) startKubeVIP(ctx context.Context, routerID netip.Addr) {
 	_ = e.Board.Retry(ctx, func(ctx context.Context) error {
-		if err := e.layKubeVIP(ctx, routerID); err != nil {
+		if err := e.writeKubeVIP(ctx, routerID); err != nil {
 			return fmt.Errorf("kube-vip: %w", err)
 		}
 		return nil
-	}) // it ends with ctx alone
+	}) // fails only when ctx is cancelled
 }
 
-func (e *elasticIPs) layKubeVIP(ctx context.Context, routerID netip.Addr) error {
+func (e *ElasticIPs) writeKubeVIP(ctx context.Context, routerID netip.Addr) error {
 	pod, err := speakers.KubeVIP(e.Cluster.Spec, e.Self.Device, routerID)
 	if err != nil {
 		return err
@@ -215,8 +215,8 @@ func (e *elasticIPs) layKubeVIP(ctx context.Context, routerID netip.Addr) error 
 	return e.pods.SetStaticPod(layout.KubeVIP, manifest)
 }
 
-// Withdraw ends what is announced, then takes addresses, routes and rules away.
-func (e *elasticIPs) Withdraw(ctx context.Context) error {
+// Withdraw stops all announcements, and then removes the addresses, routes and rules.
+func (e *ElasticIPs) Withdraw(ctx context.Context) error {
 	if err := e.drop(ctx, plan.ControlPlaneIPs(e.Cluster.Spec)); err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// hostNetwork lays this server's routes and guards its ports.
-type hostNetwork struct {
+// HostNetwork manages this server's routes and firewall.
+type HostNetwork struct {
 	*session.Session
 	network  seam.Network
 	firewall seam.Firewall
@@ -20,42 +20,43 @@ type hostNetwork struct {
 	journal  seam.Journal
 }
 
-// AddRoutes lays the routes to the routers. Elastic IPs found on lo stay until the API
-// server's health is known: healthy adopts them, anything else removes them.
-func (n *hostNetwork) AddRoutes(ctx context.Context, void bool) error {
+// AddRoutes installs the routes to the top-of-rack routers. Elastic IPs that are already on lo stay
+// until the API server's health is known: they are kept if it is healthy, and removed otherwise.
+func (n *HostNetwork) AddRoutes(ctx context.Context, void bool) error {
 	want := plan.NetworkFor(n.Self.Device, nil, false)
 	if !void {
 		want.Addresses = n.leftoverIPs()
 	}
 	n.network.Set(want)
 	err := n.Board.WaitFor(ctx, "the routes to the top-of-rack routers", func(ctx context.Context) error { return n.network.Apply(ctx, want) })
-	former, _, _ := n.speaker.Planned() // until Services are read; the announcer tells what is wrong with it
+	former, _, _ := n.speaker.Planned() // used until Services are read; the Announcer logs any error
 	n.network.Reject(plan.StraysFor(n.Cluster.Spec, n.Self.Device, former))
 	return err
 }
 
-// Reconcile keeps routes and addresses as they were set.
-func (n *hostNetwork) Reconcile(ctx context.Context) error { return n.network.Run(ctx) }
+// Reconcile keeps routes and addresses in their desired state until ctx is cancelled.
+func (n *HostNetwork) Reconcile(ctx context.Context) error { return n.network.Run(ctx) }
 
-// RunFirewall guards the ports before they open, and from then on. A server that cannot
-// goes on all the same, and says so.
-func (n *hostNetwork) RunFirewall(ctx context.Context) error {
+// RunFirewall installs the firewall before the ports are opened, and then maintains it. A failure is
+// reported in the status, but does not stop the agent.
+func (n *HostNetwork) RunFirewall(ctx context.Context) error {
 	n.firewall.Set(plan.FirewallFor(n.Cluster.Spec, n.Self.Device))
 	return n.firewall.Run(ctx, func(f member.FirewallStatus) {
 		n.Board.Update(func(s *member.Status) { s.Network.Firewall = f })
 	})
 }
 
-// leftoverIPs are Elastic IPs that an earlier run left on lo. Before a join none
-// may stay: the joiner would dial itself (docs/architecture.md). On a worker, or
-// when the cluster file names it no more, nobody would look at one again.
-func (n *hostNetwork) leftoverIPs() []netip.Prefix {
+// leftoverIPs returns the Elastic IPs that an earlier run left on lo and that may stay there. None may
+// stay before a join, because the server would connect to itself (docs/architecture.md). Nor may an
+// address stay on a worker, or once it is removed from the cluster file, because nothing would manage
+// it.
+func (n *HostNetwork) leftoverIPs() []netip.Prefix {
 	if !n.HasNode() || !n.journal.Done(session.StepControlPlane) {
 		return nil
 	}
 	found, err := n.network.Addresses()
 	if err != nil {
-		n.Log.Warn("reading lo", "error", err)
+		n.Log.Warn("cannot list the addresses on lo", "error", err)
 		return nil
 	}
 	named := plan.ControlPlaneIPs(n.Cluster.Spec)

@@ -9,7 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Deps are what routes, Elastic IPs and the addresses of Services need.
+// Deps are the dependencies for managing routes, Elastic IPs and Service addresses.
 type Deps struct {
 	Network  seam.Network
 	Firewall seam.Firewall
@@ -24,23 +24,28 @@ type Deps struct {
 	EtcdDiverged func(context.Context) bool
 }
 
-// Components are the components of this package.
+// Components are the parts of this package that the agent runs.
 type Components struct {
-	Network    *hostNetwork
-	ElasticIPs *elasticIPs
-	Announcer  *announcer
-	Services   *serviceFollower
-	Assigner   *addressAssigner
+	// Network manages the routes and the firewall.
+	Network *HostNetwork
+	// ElasticIPs holds the Elastic IPs while the local API server is healthy.
+	ElasticIPs *ElasticIPs
+	// Announcer manages the BGP speaker.
+	Announcer *Announcer
+	// Services selects the Service addresses that this server announces.
+	Services *ServiceWatcher
+	// Assigner assigns addresses to LoadBalancer Services.
+	Assigner *AddressAssigner
 }
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
-	a := &announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), heard: turns.LastSeen{}}
+	a := &Announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), lastSeen: turns.LastSeen{}}
 	return Components{
-		Network:    &hostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
-		ElasticIPs: &elasticIPs{Session: s, network: d.Network, speaker: d.Speaker, announcer: a, health: d.Health, pods: d.Pods, differs: d.EtcdDiverged},
+		Network:    &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
+		ElasticIPs: &ElasticIPs{Session: s, network: d.Network, speaker: d.Speaker, announcer: a, health: d.Health, pods: d.Pods, etcdDiverged: d.EtcdDiverged},
 		Announcer:  a,
-		Services:   &serviceFollower{Session: s, watch: d.Services, announcer: a, network: d.Network},
-		Assigner:   &addressAssigner{Session: s, assigner: d.Assigner},
+		Services:   &ServiceWatcher{Session: s, watch: d.Services, announcer: a, network: d.Network},
+		Assigner:   &AddressAssigner{Session: s, assigner: d.Assigner},
 	}
 }

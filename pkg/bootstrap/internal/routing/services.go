@@ -14,34 +14,34 @@ import (
 	"github.com/mustermetal/muster/pkg/services"
 )
 
-// serviceFollower finds out which addresses of Services this server may announce.
-type serviceFollower struct {
+// ServiceWatcher determines which Service addresses this server may announce.
+type ServiceWatcher struct {
 	*session.Session
 	watch     seam.ServiceWatch
-	announcer *announcer
+	announcer *Announcer
 	network   seam.Network
 }
 
-// sight is what a serviceFollower sees.
-type sight struct {
-	changed chan struct{} // holds one
+// watchState is the state that a ServiceWatcher has observed.
+type watchState struct {
+	changed chan struct{} // capacity 1
 
 	mu       sync.Mutex
 	services []services.Service
-	excluded string            // why this server takes no part
-	read     map[string]bool   // what was read once
-	lost     map[string]string // why changes of it are not seen
-	since    time.Time         // something is lost
+	excluded string            // why this server announces no Services
+	read     map[string]bool   // the resources that have been read at least once
+	lost     map[string]string // the error of each failing watch
+	since    time.Time         // when the first of those watches failed
 }
 
-// What is followed.
+// The watched resources.
 const (
-	seenServices = "Services"
-	seenNode     = "this server's Node"
+	resourceServices = "Services"
+	resourceNode     = "this server's Node"
 )
 
-// note changes what is seen, or says why it is not.
-func (s *sight) note(what string, now time.Time, err error, change func()) {
+// update applies an observed change, or records that a watch has failed.
+func (s *watchState) update(what string, now time.Time, err error, change func()) {
 	s.mu.Lock()
 	if err != nil {
 		if len(s.lost) == 0 {
@@ -56,36 +56,37 @@ func (s *sight) note(what string, now time.Time, err error, change func()) {
 	s.mu.Unlock()
 	select {
 	case s.changed <- struct{}{}:
-	default: // it is about to look anyway
+	default: // a notification is already pending
 	}
 }
 
-// Run tells the announcer until ctx ends. What was seen last stays announced while the
-// API is out of reach, and before it was read once, what the speaker has.
-func (f *serviceFollower) Run(ctx context.Context, controlPlane bool) {
-	if _, serves := plan.Announces(f.Cluster.Spec, f.Self.Device, controlPlane); !serves {
+// Run passes Service addresses to the Announcer until ctx is cancelled. The last known addresses stay
+// announced while the API server is unreachable. Until the first successful read, the speaker keeps
+// its existing addresses.
+func (w *ServiceWatcher) Run(ctx context.Context, controlPlane bool) {
+	if _, serves := plan.Announces(w.Cluster.Spec, w.Self.Device, controlPlane); !serves {
 		return
 	}
-	s := &sight{changed: make(chan struct{}, 1), read: map[string]bool{}, lost: map[string]string{}}
+	s := &watchState{changed: make(chan struct{}, 1), read: map[string]bool{}, lost: map[string]string{}}
 	var watches sync.WaitGroup
 	defer watches.Wait()
 	watches.Go(func() {
-		f.watch.FollowServices(ctx, func(list []services.Service) {
-			s.note(seenServices, f.Now(), nil, func() { s.services = list })
-		}, func(err error) { s.note(seenServices, f.Now(), err, nil) })
+		w.watch.FollowServices(ctx, func(list []services.Service) {
+			s.update(resourceServices, w.Now(), nil, func() { s.services = list })
+		}, func(err error) { s.update(resourceServices, w.Now(), err, nil) })
 	})
 	watches.Go(func() {
-		f.watch.FollowLabels(ctx, f.Self.Node.Name, func(labels map[string]string, there bool) {
-			s.note(seenNode, f.Now(), nil, func() {
-				if s.excluded = services.Excluded(labels); !there {
-					s.excluded = "it has no Node in Kubernetes"
+		w.watch.FollowLabels(ctx, w.Self.Node.Name, func(labels map[string]string, exists bool) {
+			s.update(resourceNode, w.Now(), nil, func() {
+				if s.excluded = services.Excluded(labels); !exists {
+					s.excluded = "this server's Node was not found"
 				}
 			})
-		}, func(err error) { s.note(seenNode, f.Now(), err, nil) })
+		}, func(err error) { s.update(resourceNode, w.Now(), err, nil) })
 	})
-	stands := f.announced()
+	firstSeen := w.announced()
 	for {
-		again := f.decide(s, &stands)
+		again := w.reconcile(s, &firstSeen)
 		if again == 0 {
 			again = 5 * time.Minute
 		}
@@ -98,43 +99,44 @@ func (f *serviceFollower) Run(ctx context.Context, controlPlane bool) {
 	}
 }
 
-// announced are the addresses that the speaker had before this agent began: they have
-// stood long enough.
-func (f *serviceFollower) announced() services.Stands {
-	stands := services.Stands{}
-	former, _, err := f.announcer.speaker.Planned()
+// announced returns the addresses that the speaker had before this agent started. They are treated as
+// stable already.
+func (w *ServiceWatcher) announced() services.Stands {
+	firstSeen := services.Stands{}
+	former, _, err := w.announcer.speaker.Planned()
 	if err != nil {
-		return stands // the announcer has said so
+		return firstSeen // the Announcer has logged the error
 	}
 	for _, a := range former {
-		stands[a.Prefix.Addr()] = time.Time{}
+		firstSeen[a.Prefix.Addr()] = time.Time{}
 	}
-	return stands
+	return firstSeen
 }
 
-// decide is one look. It returns after which time another is due, 0 for none.
-func (f *serviceFollower) decide(s *sight, stands *services.Stands) time.Duration {
+// reconcile updates the announced addresses once. It returns the delay until the next update is due,
+// or 0 if none is.
+func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lb, now := f.Cluster.Spec.Network.LoadBalancer, f.Now()
-	known := s.read[seenServices] && s.read[seenNode]
+	lb, now := w.Cluster.Spec.Network.LoadBalancer, w.Now()
+	known := s.read[resourceServices] && s.read[resourceNode]
 	status := member.ServicesStatus{Excluded: s.excluded}
 	if len(s.lost) > 0 {
-		status.LostSince, status.Lost = s.since, cmp.Or(s.lost[seenServices], s.lost[seenNode])
+		status.LostSince, status.Lost = s.since, cmp.Or(s.lost[resourceServices], s.lost[resourceNode])
 	}
 	var again time.Duration
 	if known {
 		status.InUse, status.Addresses = services.InUse(lb, s.services)
-		*stands = stands.Next(s.services, now)
+		*firstSeen = firstSeen.Next(s.services, now)
 		var list []services.Announced
 		if s.excluded == "" {
-			list, again = services.Announce(lb, s.services, *stands, now)
+			list, again = services.Announce(lb, s.services, *firstSeen, now)
 		}
-		its := f.forSpeaker(list)
-		f.network.Reject(plan.StraysFor(f.Cluster.Spec, f.Self.Device, its))
-		f.announcer.announce(its)
+		addresses := w.forSpeaker(list)
+		w.network.Reject(plan.StraysFor(w.Cluster.Spec, w.Self.Device, addresses))
+		w.announcer.announce(addresses)
 	}
-	f.Board.Update(func(st *member.Status) {
+	w.Board.Update(func(st *member.Status) {
 		if was := st.Network.Services; was != nil {
 			status.Announced = was.Announced
 		}
@@ -143,13 +145,14 @@ func (f *serviceFollower) decide(s *sight, stands *services.Stands) time.Duratio
 	return again
 }
 
-// forSpeaker says where kube-proxy tells of each Service with policy Local.
-func (f *serviceFollower) forSpeaker(list []services.Announced) []plan.ServiceAddress {
+// forSpeaker converts addresses for the speaker's plan, adding kube-proxy's health check URL for each
+// Service with externalTrafficPolicy: Local.
+func (w *ServiceWatcher) forSpeaker(list []services.Announced) []plan.ServiceAddress {
 	out := []plan.ServiceAddress{}
 	for _, a := range list {
 		one := plan.ServiceAddress{Prefix: netip.PrefixFrom(a.Address, a.Address.BitLen()), Service: a.Services}
 		if a.HealthPort != 0 {
-			one.HealthURL = "http://" + netip.AddrPortFrom(f.Self.Node.Private, a.HealthPort).String() + "/healthz"
+			one.HealthURL = "http://" + netip.AddrPortFrom(w.Self.Node.Private, a.HealthPort).String() + "/healthz"
 		}
 		out = append(out, one)
 	}

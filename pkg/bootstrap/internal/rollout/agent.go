@@ -14,47 +14,47 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Pauses between two looks.
+// Intervals of the agent upgrade loop.
 const (
-	agentLook    = 5 * time.Second
-	agentSettled = 30 * time.Second // there is nothing to exchange
-	agentTrial   = time.Second
-	agentGoOn    = 10 * time.Second // an exchange under way starts by itself within
+	agentRetryDelay   = 5 * time.Second
+	agentIdleInterval = 30 * time.Second // no upgrade is pending
+	agentBusyInterval = time.Second
+	agentResumeDelay  = 10 * time.Second // a started upgrade gets this long before its unit is started again
 )
 
-// AgentUpgrader exchanges this server's agent for the pinned one.
+// AgentUpgrader upgrades this server's agent to the pinned binary.
 type AgentUpgrader struct {
 	*session.Session
 	program seam.Program
-	servers func(context.Context) []member.Status // as status has them
+	servers func(context.Context) []member.Status // the status of all servers
 	gate    *turns.Gate
 
-	running string // sha256 of the program that runs
-	heard   turns.LastSeen
-	claimed time.Time // since when this server is next
-	fetched string    // sha256 of what lies here
+	running   string // sha256 of the running binary
+	lastSeen  turns.LastSeen
+	claimedAt time.Time // when this server claimed the turn
+	fetched   string    // sha256 of the downloaded binary
 
-	underWay time.Time // since when an exchange is
-	hindered string    // why it does not go on
+	startedAt   time.Time // when the upgrade was first seen in progress
+	stuckReason string    // why that upgrade is not progressing
 }
 
-// Run exchanges it when it is this server's turn, and tells in status how that stands.
-func (x *AgentUpgrader) Run(ctx context.Context) error {
-	if x.program == nil {
+// Run upgrades the agent when it is this server's turn, and reports the progress in the status.
+func (u *AgentUpgrader) Run(ctx context.Context) error {
+	if u.program == nil {
 		return nil
 	}
-	said := ""
+	lastLogged := ""
 	for {
-		pause, err := x.look(ctx)
+		pause, err := u.reconcile(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		if err != nil {
-			x.Board.Update(func(s *member.Status) { s.Agent.Detail = err.Error() })
-			if err.Error() != said {
-				x.Log.Warn("exchange of the agent", "error", err)
+			u.Board.Update(func(s *member.Status) { s.Agent.Detail = err.Error() })
+			if err.Error() != lastLogged {
+				u.Log.Warn("agent upgrade", "error", err)
 			}
-			said = err.Error()
+			lastLogged = err.Error()
 		}
 		if session.Sleep(ctx, pause) != nil {
 			return nil
@@ -62,147 +62,148 @@ func (x *AgentUpgrader) Run(ctx context.Context) error {
 	}
 }
 
-// look is one look, and one step where it is this server's turn.
-func (x *AgentUpgrader) look(ctx context.Context) (time.Duration, error) {
-	last, err := x.program.Last()
+// reconcile checks the agent, and takes one upgrade step if it is this server's turn. It returns the
+// delay before the next check.
+func (u *AgentUpgrader) reconcile(ctx context.Context) (time.Duration, error) {
+	last, err := u.program.Last()
 	if err != nil {
-		return agentSettled, err
+		return agentIdleInterval, err
 	}
-	x.running, err = x.program.Running()
+	u.running, err = u.program.Running()
 	if err != nil {
-		return agentSettled, err
+		return agentIdleInterval, err
 	}
-	pinned := x.program.Pinned()
+	pinned := u.program.Pinned()
 	if last.UnderWay {
-		return x.goOn(ctx, last)
+		return u.awaitUpgrade(ctx, last)
 	}
-	x.underWay, x.hindered = time.Time{}, ""
-	if pinned == "" || pinned == x.running {
-		x.tell(member.AgentStatus{})
-		return agentSettled, x.program.Keep(x.running, pinned)
+	u.startedAt, u.stuckReason = time.Time{}, ""
+	if pinned == "" || pinned == u.running {
+		u.setStatus(member.AgentStatus{})
+		return agentIdleInterval, u.program.Keep(u.running, pinned)
 	}
-	own := member.AgentStatus{SHA256: x.running, Pinned: pinned}
+	own := member.AgentStatus{SHA256: u.running, Pinned: pinned}
 	if last.Returned != "" && last.To == pinned {
 		own.State, own.Detail = member.AgentReturned, last.Returned
-		x.claimed = time.Time{}
-		x.tell(own)
-		return agentSettled, nil
+		u.claimedAt = time.Time{}
+		u.setStatus(own)
+		return agentIdleInterval, nil
 	}
-	v, unsafe := x.verdict(ctx, pinned)
+	v, unsafe := u.requestTurn(ctx, pinned)
 	switch {
 	case v.Granted:
-		return x.takeTurn(ctx, own)
-	case !x.claimed.IsZero() && !v.Yield:
+		return u.takeTurn(ctx, own)
+	case !u.claimedAt.IsZero() && !v.Yield:
 		own.State, own.Detail = member.AgentNext, v.Why
-		x.tell(own)
+		u.setStatus(own)
 		return turns.ClaimedPoll, nil
 	case v.Halted:
 		own.State, own.Detail = member.AgentHeld, v.Why
 	default:
-		own.State, own.Detail, own.Deferred = member.AgentWaits, v.Why, unsafe && !x.IsControlPlane()
+		own.State, own.Detail, own.Deferred = member.AgentWaits, v.Why, unsafe && !u.IsControlPlane()
 	}
-	x.claimed = time.Time{}
-	x.tell(own)
+	u.claimedAt = time.Time{}
+	u.setStatus(own)
 	return turns.RetryDelay(v, false), nil
 }
 
-// agentSpace is room for the new program, and for a copy of the running one.
+// agentSpace is the disk space for the new binary and a copy of the running one.
 const agentSpace = 128 << 20
 
-// verdict says whether this server may go ahead. unsafe says that its own safety check forbids it.
-func (x *AgentUpgrader) verdict(ctx context.Context, pinned string) (v agent.TurnReply, unsafe bool) {
-	if x.AwaitsAgent.Load() { // nothing runs here yet, so it needs no turn
-		others := x.heard.Others(x.servers(ctx), x.Self.Inst, x.Now(), func(s member.Status) member.AgentStatus { return s.Agent })
+// requestTurn reports whether this server may upgrade now. unsafe is true if its own safety check
+// failed.
+func (u *AgentUpgrader) requestTurn(ctx context.Context, pinned string) (v agent.TurnReply, unsafe bool) {
+	if u.AwaitsAgent.Load() { // no workloads run on this server yet, so it needs no turn
+		others := u.lastSeen.Others(u.servers(ctx), u.Self.Inst, u.Now(), func(s member.Status) member.AgentStatus { return s.Agent })
 		others = slices.DeleteFunc(others, func(p turns.AgentPeer) bool { return p.Agent.State != member.AgentReturned || p.Agent.Pinned != pinned })
 		return turns.AgentReply(turns.AgentTurn(turns.AgentPeer{Ready: true}, pinned, others)), false
 	}
-	if x.Board.Read().Phase != member.Ready {
-		return agent.TurnReply{Why: "waits for this server, which is not ready", Yield: true}, false
+	if u.Board.Read().Phase != member.Ready {
+		return agent.TurnReply{Why: "waiting for this server to become ready", Yield: true}, false
 	}
-	r := agent.TurnRequest{Task: member.TaskAgent, Target: pinned, Claimed: !x.claimed.IsZero()}
+	r := agent.TurnRequest{Task: member.TaskAgent, Target: pinned, Claimed: !u.claimedAt.IsZero()}
 	if r.Claimed {
-		r.ClaimedFor = x.Now().Sub(x.claimed)
+		r.ClaimedFor = u.Now().Sub(u.claimedAt)
 	}
-	return x.gate.Admit(ctx, r, func(context.Context) (string, int64) { return layout.State, agentSpace })
+	return u.gate.Admit(ctx, r, func(context.Context) (string, int64) { return layout.State, agentSpace })
 }
 
-// tell says in status how it stands.
-func (x *AgentUpgrader) tell(s member.AgentStatus) {
-	s.SHA256 = x.running
-	x.Board.Update(func(st *member.Status) { st.Agent = s })
+func (u *AgentUpgrader) setStatus(s member.AgentStatus) {
+	s.SHA256 = u.running
+	u.Board.Update(func(st *member.Status) { st.Agent = s })
 }
 
-// goOn waits for an exchange that is under way. All other servers wait for it too, so
-// one whose unit does not run is started again, and what keeps it is told.
-func (x *AgentUpgrader) goOn(ctx context.Context, last seam.Exchange) (time.Duration, error) {
-	trial := member.AgentStatus{Pinned: last.To, State: member.AgentTrial, Detail: x.hindered}
+// awaitUpgrade waits for an upgrade in progress. All other servers wait for it too, so its unit is
+// started again if it is not running, and any failure is reported.
+func (u *AgentUpgrader) awaitUpgrade(ctx context.Context, last seam.Exchange) (time.Duration, error) {
+	trial := member.AgentStatus{Pinned: last.To, State: member.AgentTrial, Detail: u.stuckReason}
 	if trial.Detail == "" {
-		trial.Detail = "bootstrap " + session.ShortHash(last.To) + " has to be ready in time, or the former one comes back"
+		trial.Detail = "bootstrap " + session.ShortHash(last.To) + " is in its trial period, and will be rolled back if it does not become ready in time"
 	}
-	x.tell(trial)
-	if x.underWay.IsZero() {
-		x.underWay = x.Now()
+	u.setStatus(trial)
+	if u.startedAt.IsZero() {
+		u.startedAt = u.Now()
 	}
-	if x.Now().Sub(x.underWay) < agentGoOn {
-		return agentTrial, nil
+	if u.Now().Sub(u.startedAt) < agentResumeDelay {
+		return agentBusyInterval, nil
 	}
-	if err := x.program.GoOn(ctx); err != nil {
-		err = fmt.Errorf("the upgrade to bootstrap %s is stuck, and all other servers wait for it: %w", session.ShortHash(last.To), err)
-		x.hindered = err.Error()
-		return agentLook, err
+	if err := u.program.GoOn(ctx); err != nil {
+		err = fmt.Errorf("the upgrade to bootstrap %s is stuck and is blocking all other servers: %w", session.ShortHash(last.To), err)
+		u.stuckReason = err.Error()
+		return agentRetryDelay, err
 	}
-	return agentTrial, nil
+	return agentBusyInterval, nil
 }
 
-// takeTurn claims the turn, has the program fetched, and begins, in as many looks: the
-// others are looked at again before it begins.
-func (x *AgentUpgrader) takeTurn(ctx context.Context, own member.AgentStatus) (time.Duration, error) {
-	if x.claimed.IsZero() {
+// takeTurn claims the turn, downloads the binary and starts the upgrade. This takes several calls, so
+// that the other servers are checked again before the upgrade starts.
+func (u *AgentUpgrader) takeTurn(ctx context.Context, own member.AgentStatus) (time.Duration, error) {
+	if u.claimedAt.IsZero() {
 		own.State = member.AgentNext
-		x.tell(own)
-		x.claimed = x.Now()
+		u.setStatus(own)
+		u.claimedAt = u.Now()
 	}
-	if x.fetched != own.Pinned {
+	if u.fetched != own.Pinned {
 		own.State = member.AgentFetches
-		x.tell(own)
-		if err := x.program.Keep(own.SHA256, own.Pinned); err != nil {
-			return agentLook, err
+		u.setStatus(own)
+		if err := u.program.Keep(own.SHA256, own.Pinned); err != nil {
+			return agentRetryDelay, err
 		}
-		if err := x.program.Fetch(ctx, own.Pinned); err != nil {
-			return agentLook, fmt.Errorf("fetching bootstrap %s: %w", session.ShortHash(own.Pinned), err)
+		if err := u.program.Fetch(ctx, own.Pinned); err != nil {
+			return agentRetryDelay, fmt.Errorf("downloading bootstrap %s: %w", session.ShortHash(own.Pinned), err)
 		}
-		x.fetched = own.Pinned
+		u.fetched = own.Pinned
 		own.State = member.AgentNext
-		x.tell(own)
-		return max(agentTrial, turns.AgentClaim-x.Now().Sub(x.claimed)), nil
+		u.setStatus(own)
+		return max(agentBusyInterval, turns.AgentClaim-u.Now().Sub(u.claimedAt)), nil
 	}
-	if left := turns.AgentClaim - x.Now().Sub(x.claimed); left > 0 {
+	if left := turns.AgentClaim - u.Now().Sub(u.claimedAt); left > 0 {
 		own.State = member.AgentNext
-		x.tell(own)
+		u.setStatus(own)
 		return left, nil
 	}
-	own.State, own.Detail = member.AgentTrial, "begins"
-	x.tell(own)
-	x.Log.Info("the agent is exchanged", "from", own.SHA256, "to", own.Pinned)
-	if err := x.program.Exchange(ctx, own.Pinned); err != nil {
-		return agentLook, fmt.Errorf("exchanging the agent for %s: %w", session.ShortHash(own.Pinned), err)
+	own.State, own.Detail = member.AgentTrial, "starting"
+	u.setStatus(own)
+	u.Log.Info("upgrading the agent", "from", own.SHA256, "to", own.Pinned)
+	if err := u.program.Exchange(ctx, own.Pinned); err != nil {
+		return agentRetryDelay, fmt.Errorf("upgrading the agent to %s: %w", session.ShortHash(own.Pinned), err)
 	}
-	return agentTrial, nil
+	return agentBusyInterval, nil
 }
 
-// AgentProblem is what a person has to do something about.
+// AgentProblem describes an agent upgrade that needs an operator's attention, or returns "".
 func AgentProblem(s member.AgentStatus) string {
 	if s.State != member.AgentReturned && s.State != member.AgentHeld {
 		return ""
 	}
-	return fmt.Sprintf("bootstrap %s is pinned but not used: %s; pin another one, or see docs/operations.md", session.ShortHash(s.Pinned), s.Detail)
+	return fmt.Sprintf("bootstrap %s is pinned but not running: %s; pin a different agent, or see docs/operations.md", session.ShortHash(s.Pinned), s.Detail)
 }
 
-// OnTrial says whether this server's program is being exchanged.
-func (x *AgentUpgrader) OnTrial() bool {
-	if x.program == nil {
+// OnTrial reports whether an upgrade of this server's agent is in progress.
+func (u *AgentUpgrader) OnTrial() bool {
+	if u.program == nil {
 		return false
 	}
-	last, err := x.program.Last()
+	last, err := u.program.Last()
 	return err == nil && last.UnderWay
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// CatchUp gives a server that is about to join the cluster's spec and agent: its user-data may be
-// years old. While a cluster forms there is no spec to be had, and none is waited for.
-func (f *specFollower) CatchUp(ctx context.Context, d election.Decree) error {
+// CatchUp updates a joining server to the cluster's spec and agent, because its user-data may be years
+// old. While the cluster is forming no spec is available, and CatchUp does not wait for one.
+func (f *SpecFollower) CatchUp(ctx context.Context, d election.Decree) error {
 	running, _ := f.revisions.Running()
-	if !f.exchange.OnTrial() {
-		newest, err := f.newest(ctx, d, running)
+	if !f.upgrader.OnTrial() {
+		newest, err := f.fetchNewest(ctx, d, running)
 		if err == nil && newest.Revision > running.Revision {
-			// One that this agent cannot read is reported once the server is a node.
+			// A revision that this agent cannot parse is reported once the server is a node.
 			if differs, err := f.revisions.Keep(newest); err == nil && differs {
 				return ErrRevised
 			}
@@ -28,55 +28,57 @@ func (f *specFollower) CatchUp(ctx context.Context, d election.Decree) error {
 	if running.Revision == 0 {
 		return nil
 	}
-	return f.exchange.beforeJoin(ctx)
+	return f.upgrader.awaitPinnedAgent(ctx)
 }
 
-// beforeJoin returns when this server runs the pinned agent, or that has failed somewhere.
-func (x *AgentUpgrader) beforeJoin(ctx context.Context) error {
-	if x.program == nil {
+// awaitPinnedAgent waits until this server runs the pinned agent, or the upgrade to it has failed on
+// any server.
+func (u *AgentUpgrader) awaitPinnedAgent(ctx context.Context) error {
+	if u.program == nil {
 		return nil
 	}
-	x.AwaitsAgent.Store(true)
-	defer x.AwaitsAgent.Store(false)
-	const waits = "the cluster's agent, which this server installs before it joins"
-	defer x.Board.EndWait(waits)
+	u.AwaitsAgent.Store(true)
+	defer u.AwaitsAgent.Store(false)
+	const waitingFor = "the cluster's pinned agent to be installed before joining"
+	defer u.Board.EndWait(waitingFor)
 	for {
-		if a := x.Board.Read().Agent; a.SHA256 != "" && a.State == "" || AgentProblem(a) != "" {
+		if a := u.Board.Read().Agent; a.SHA256 != "" && a.State == "" || AgentProblem(a) != "" {
 			return nil
 		}
-		x.Board.SetWaiting(waits)
-		if err := session.Sleep(ctx, agentTrial); err != nil {
+		u.Board.SetWaiting(waitingFor)
+		if err := session.Sleep(ctx, agentBusyInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// VersionInstaller installs the version of Kubernetes that a server joins with.
+// VersionInstaller installs the Kubernetes version that a server joins with.
 type VersionInstaller struct {
 	*session.Session
 	programs seam.Programs
 	upgrades seam.Upgrades
 }
 
-// Install installs the version that the cluster runs, if the spec pins it, and is an error when this
-// server's programs cannot join. During an upgrade a worker goes by the oldest API server.
-func (j *VersionInstaller) Install(ctx context.Context, version string, controlPlane bool) error {
-	own := j.Cluster.Spec.Kubernetes.Version // preparation has compared it, unless there was an upgrade
-	if len(j.Cluster.Programs) > 0 {
+// Install installs the version that the cluster runs, if the spec pins it. It fails if this server's
+// binaries cannot join the cluster. During an upgrade, a worker uses the version of the oldest API
+// server.
+func (v *VersionInstaller) Install(ctx context.Context, version string, controlPlane bool) error {
+	own := v.Cluster.Spec.Kubernetes.Version // verified by host preparation, unless there was an upgrade
+	if len(v.Cluster.Programs) > 0 {
 		var err error
 		if !controlPlane {
-			if version, err = j.oldestAPIServer(ctx, version); err != nil {
+			if version, err = v.oldestAPIServer(ctx, version); err != nil {
 				return err
 			}
 		}
-		if own, _, err = j.upgrades.Versions(ctx); err != nil {
+		if own, _, err = v.upgrades.Versions(ctx); err != nil {
 			return err
 		}
-		if pins := j.Cluster.ProgramsOf(version); own != version && len(pins) > 0 {
-			waits := fmt.Sprintf("Kubernetes %s, which the cluster runs, to be installed in place of %s", version, own)
-			j.Board.SetWaiting(waits)
-			defer j.Board.EndWait(waits)
-			return j.programs.Take(ctx, plan.Upgrade{Version: version, Pins: pins})
+		if pins := v.Cluster.ProgramsOf(version); own != version && len(pins) > 0 {
+			waitingFor := fmt.Sprintf("Kubernetes %s (the cluster's version) to be installed in place of %s", version, own)
+			v.Board.SetWaiting(waitingFor)
+			defer v.Board.EndWait(waitingFor)
+			return v.programs.Take(ctx, plan.Upgrade{Version: version, Pins: pins})
 		}
 	}
 	if problem := joinVersionProblem(version, own, controlPlane); problem != "" {
@@ -85,8 +87,8 @@ func (j *VersionInstaller) Install(ctx context.Context, version string, controlP
 	return nil
 }
 
-func (j *VersionInstaller) oldestAPIServer(ctx context.Context, oldest string) (string, error) {
-	all, err := j.MemberStatuses(ctx)
+func (v *VersionInstaller) oldestAPIServer(ctx context.Context, oldest string) (string, error) {
+	all, err := v.MemberStatuses(ctx)
 	for _, s := range all {
 		was, _ := plan.ParseVersion(oldest)
 		if is, known := plan.ParseVersion(s.Upkeep.APIServer); known && s.Role == member.ControlPlane && is.Compare(was) < 0 {

@@ -9,10 +9,10 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Deps are what following the spec and upgrading the agent need.
+// Deps are the dependencies of this package.
 type Deps struct {
 	Revisions seam.Revisions
-	Program   seam.Program // nil is never upgraded
+	Program   seam.Program // nil disables agent upgrades
 	Programs  seam.Programs
 	Upgrades  seam.Upgrades
 	Gate      *turns.Gate
@@ -21,21 +21,21 @@ type Deps struct {
 
 // Components are the components of this package.
 type Components struct {
-	Spec     *SpecState
-	Follower *specFollower
-	Server   *specServer
-	Agent    *AgentUpgrader
-	Version  *VersionInstaller
+	Spec     *SpecState        // the active and the newest revision
+	Follower *SpecFollower     // adopts new revisions
+	Server   *SpecServer       // serves the spec to other servers
+	Agent    *AgentUpgrader    // upgrades the agent
+	Version  *VersionInstaller // installs Kubernetes before a join
 }
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
-	known := &SpecState{}
-	upgrader := &AgentUpgrader{Session: s, program: d.Program, servers: d.Servers, gate: d.Gate, heard: turns.LastSeen{}}
+	state := &SpecState{}
+	upgrader := &AgentUpgrader{Session: s, program: d.Program, servers: d.Servers, gate: d.Gate, lastSeen: turns.LastSeen{}}
 	return Components{
-		Spec:     known,
-		Follower: &specFollower{Session: s, revisions: d.Revisions, known: known, exchange: upgrader},
-		Server:   &specServer{Session: s, known: known, program: d.Program},
+		Spec:     state,
+		Follower: &SpecFollower{Session: s, revisions: d.Revisions, state: state, upgrader: upgrader},
+		Server:   &SpecServer{Session: s, state: state, program: d.Program},
 		Agent:    upgrader,
 		Version:  &VersionInstaller{Session: s, programs: d.Programs, upgrades: d.Upgrades},
 	}

@@ -17,155 +17,155 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Times of the spec.
+// Intervals for following the spec.
 const (
-	PollInterval       = 5 * time.Second  // a control plane looks into the directory
-	WorkerPollInterval = 10 * time.Second // a worker asks a control plane
-	specDoubt          = time.Minute      // for which control planes may not have read the newest yet
+	PollInterval         = 5 * time.Second  // a control plane reads the directory
+	WorkerPollInterval   = 10 * time.Second // a worker polls a control plane
+	specPropagationDelay = time.Minute      // control planes may serve an older revision for this long
 )
 
-// ErrRevised ends a run of the flow; systemd starts the agent again, which runs by
-// the revision that was kept.
-var ErrRevised = errors.New("the cluster's spec has a new revision that changes something here: the agent starts again")
+// ErrRevised ends the agent's run. systemd restarts the agent, which then uses the stored revision.
+var ErrRevised = errors.New("a new spec revision affects this server; restarting the agent")
 
-// SpecState is what this server knows of the cluster's spec.
+// SpecState tracks the active and the newest revision of the cluster's spec.
 type SpecState struct {
-	mu     sync.Mutex
-	status member.SpecStatus
-	newest member.Spec // as last seen, with its text
-	other  string      // what is wrong between what is kept here and what the cluster has
+	mu       sync.Mutex
+	status   member.SpecStatus
+	newest   member.Spec // as last seen, including its text
+	conflict string      // see RevisionConflict
 }
 
-// differs notes a sentence about two histories of the spec, "" for none.
-func (w *SpecState) differs(text string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.other = text
+func (s *SpecState) setConflict(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.conflict = text
 }
 
-// Problem is that sentence.
-func (w *SpecState) Problem() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.other
+// Problem describes a conflict between this server's revision and the cluster's, or returns "".
+func (s *SpecState) Problem() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.conflict
 }
 
-func (w *SpecState) Read() (member.SpecStatus, member.Spec) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.status, w.newest
+// Read returns the spec status and the newest known revision.
+func (s *SpecState) Read() (member.SpecStatus, member.Spec) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.status, s.newest
 }
 
-// SetActive notes what this server runs by, and why by no other.
-func (w *SpecState) SetActive(revision uint64, lag error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.status.Revision, w.status.Newest, w.status.Lag = revision, max(w.status.Newest, revision), ""
+// SetActive records the active revision and, if lag is not nil, why no newer one is active.
+func (s *SpecState) SetActive(revision uint64, lag error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.status.Revision, s.status.Newest, s.status.Lag = revision, max(s.status.Newest, revision), ""
 	if lag != nil {
-		w.status.Lag = lag.Error()
+		s.status.Lag = lag.Error()
 	}
 }
 
-// Observe notes the newest revision; its text may be left out when it is the same.
-func (w *SpecState) Observe(s member.Spec) member.Spec {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if s.Text == "" && s.Revision == w.newest.Revision {
-		s.Text = w.newest.Text
+// Observe records the newest revision and returns it with its text, which the caller may omit if the
+// revision is unchanged.
+func (s *SpecState) Observe(spec member.Spec) member.Spec {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if spec.Text == "" && spec.Revision == s.newest.Revision {
+		spec.Text = s.newest.Text
 	}
-	w.newest = s
-	w.status.Newest = max(w.status.Newest, s.Revision)
-	return s
+	s.newest = spec
+	s.status.Newest = max(s.status.Newest, spec.Revision)
+	return spec
 }
 
-// specFollower has this server run by the newest revision of the cluster's spec.
-type specFollower struct {
+// SpecFollower keeps this server on the newest revision of the cluster's spec.
+type SpecFollower struct {
 	*session.Session
 	revisions seam.Revisions
-	known     *SpecState
-	exchange  *AgentUpgrader
+	state     *SpecState
+	upgrader  *AgentUpgrader
 }
 
-// Run looks for a higher revision of the cluster's spec than the one that this
-// server runs by, keeps it, and ends the run when it changes anything here. It begins
-// when the server is a node: kubeadm has run by what it began with.
-func (f *specFollower) Run(ctx context.Context, d election.Decree, role member.Role) error {
-	every := PollInterval
+// Run polls for a revision newer than the active one and stores it. It returns ErrRevised if the
+// revision affects this server. Run starts once the server is a node, so that kubeadm runs with a
+// single revision from start to finish.
+func (f *SpecFollower) Run(ctx context.Context, d election.Decree, role member.Role) error {
+	interval := PollInterval
 	if role == member.Worker {
-		every = WorkerPollInterval
+		interval = WorkerPollInterval
 	}
-	running, hindered := f.revisions.Running()
-	var behind time.Time                                              // since when the cluster has a lower revision
-	for look := true; look; look = session.Sleep(ctx, every) == nil { // at once: who sees Ready may apply
-		newest, err := f.newest(ctx, d, running)
+	running, lag := f.revisions.Running()
+	var behind time.Time                                                 // when the cluster was first seen with a lower revision
+	for poll := true; poll; poll = session.Sleep(ctx, interval) == nil { // poll immediately: an operator may apply as soon as the node is Ready
+		newest, err := f.fetchNewest(ctx, d, running)
 		if err != nil {
-			f.Log.Debug("asking for the cluster's spec", "error", err)
-			f.known.SetActive(running.Revision, fmt.Errorf("it cannot find out which revision is the newest: %w", err))
+			f.Log.Debug("fetching the cluster's spec", "error", err)
+			f.state.SetActive(running.Revision, fmt.Errorf("cannot determine the latest revision: %w", err))
 			continue
 		}
-		newest = f.known.Observe(newest)
+		newest = f.state.Observe(newest)
 		if newest.Revision >= running.Revision {
 			behind = time.Time{}
 		} else if behind.IsZero() {
 			behind = f.Now()
 		}
-		text := RevisionConflict(running, newest, !behind.IsZero() && f.Now().Sub(behind) > specDoubt)
-		if text != f.known.Problem() && text != "" {
+		text := RevisionConflict(running, newest, !behind.IsZero() && f.Now().Sub(behind) > specPropagationDelay)
+		if text != f.state.Problem() && text != "" {
 			f.Log.Warn("spec", "problem", text)
 		}
-		f.known.differs(text)
+		f.state.setConflict(text)
 		if newest.Revision <= running.Revision {
-			f.known.SetActive(running.Revision, hindered)
+			f.state.SetActive(running.Revision, lag)
 			continue
 		}
-		if f.exchange.OnTrial() { // which counts each start, and sends the agent back in the end
-			f.known.SetActive(running.Revision, fmt.Errorf("revision %d of the spec waits for the trial of this server's new agent, minutes at most", newest.Revision))
+		if f.upgrader.OnTrial() { // the trial counts restarts, and too many cause a rollback
+			f.state.SetActive(running.Revision, fmt.Errorf("spec revision %d is deferred until the new agent's trial period ends (a few minutes at most)", newest.Revision))
 			continue
 		}
 		differs, err := f.revisions.Keep(newest)
 		if err != nil {
-			err = fmt.Errorf("this server cannot use revision %d of the spec: %w", newest.Revision, err)
-			if status, _ := f.known.Read(); status.Lag != err.Error() {
+			err = fmt.Errorf("cannot use spec revision %d on this server: %w", newest.Revision, err)
+			if status, _ := f.state.Read(); status.Lag != err.Error() {
 				f.Log.Warn("spec", "error", err)
 			}
-			f.known.SetActive(running.Revision, err)
+			f.state.SetActive(running.Revision, err)
 			continue
 		}
-		f.Log.Info("the cluster's spec has a new revision", "revision", newest.Revision, "before", running.Revision, "changes", differs)
+		f.Log.Info("new spec revision", "revision", newest.Revision, "before", running.Revision, "changes", differs)
 		if differs {
 			return ErrRevised
 		}
-		running, hindered = newest, nil
-		f.known.SetActive(running.Revision, nil)
+		running, lag = newest, nil
+		f.state.SetActive(running.Revision, nil)
 	}
 	return nil
 }
 
-// RevisionConflict says what is wrong between the revision that a server runs by and the
-// newest of the cluster, where a directory was lost and filled anew between two applies.
-// behind says that the newest has been lower for too long to be on its way. What the
-// one stood for that is not in force nobody but its operator knows.
+// RevisionConflict describes a conflict between a server's active revision and the cluster's newest,
+// or returns "". Conflicts arise when the directory is lost and rebuilt between two applies. behind
+// means that the cluster's revision has been lower for too long to be a propagation delay. Only the
+// operator knows which revision is the intended one.
 func RevisionConflict(running, newest member.Spec, behind bool) string {
-	const remedy = "apply the cluster file that should be in force (bootstrap apply -f), and every server adopts it"
+	const remedy = "apply the intended cluster file (bootstrap apply -f) to update all servers"
 	switch {
 	case running.Revision == 0 || running.Revision < newest.Revision:
 		return ""
 	case running.Revision > newest.Revision && behind:
-		return fmt.Sprintf("this server runs by revision %d of the spec, and the cluster has %d: the directory was lost, and no control plane has this server's revision any more; %s; add --revision %d", running.Revision, newest.Revision, remedy, newest.Revision)
+		return fmt.Sprintf("this server is on spec revision %d, but the cluster is on revision %d: the directory was lost, and no control plane has this server's revision; %s, with --revision %d", running.Revision, newest.Revision, remedy, newest.Revision)
 	case running.Revision == newest.Revision && newest.Text != "" && !sameSpec(newest, running):
-		return fmt.Sprintf("this server runs by another revision %d of the spec than the cluster (sha256 %s, there %s): the directory was lost and rebuilt between two applies; %s. If the cluster already has the right one: rm /var/lib/muster/spec.json here, and systemctl restart muster",
+		return fmt.Sprintf("spec revision %d on this server differs from the cluster's (sha256 %s, cluster %s): the directory was lost and rebuilt between two applies; %s. If the cluster's spec is correct, run rm /var/lib/muster/spec.json and systemctl restart muster on this server",
 			running.Revision, session.ShortHash(running.Sum()), session.ShortHash(newest.Sum()), remedy)
 	}
 	return ""
 }
 
-// newest asks this server's directory, or a control plane.
-func (f *specFollower) newest(ctx context.Context, d election.Decree, running member.Spec) (member.Spec, error) {
+// fetchNewest reads the newest revision from the local directory, or else from a control plane.
+func (f *SpecFollower) fetchNewest(ctx context.Context, d election.Decree, running member.Spec) (member.Spec, error) {
 	if f.Directory.Available.Load() {
-		return f.ofDirectory(ctx, running)
+		return f.readDirectory(ctx, running)
 	}
 	known := running
-	if _, seen := f.known.Read(); seen.Text != "" {
+	if _, seen := f.state.Read(); seen.Text != "" {
 		known = seen
 	}
 	var newest member.Spec
@@ -176,11 +176,11 @@ func (f *specFollower) newest(ctx context.Context, d election.Decree, running me
 	return newest, err
 }
 
-// ofDirectory reads the directory, and brings the revision back that this server
-// keeps when that is higher: the directory was lost and made again. With which spec
-// the cluster formed is written by a server that founded it.
-func (f *specFollower) ofDirectory(ctx context.Context, running member.Spec) (member.Spec, error) {
-	found, err := f.Directory.DB.Spec(ctx, -1) // with its text: a lost directory may have another of that number
+// readDirectory reads the newest revision from the directory. If this server's revision is higher, the
+// directory was lost and rebuilt, and the revision is written back. Only a founding server writes the
+// initial spec.
+func (f *SpecFollower) readDirectory(ctx context.Context, running member.Spec) (member.Spec, error) {
+	found, err := f.Directory.DB.Spec(ctx, -1) // including the text: a rebuilt directory may have reused the number
 	if err != nil {
 		return member.Spec{}, err
 	}
@@ -189,27 +189,28 @@ func (f *specFollower) ofDirectory(ctx context.Context, running member.Spec) (me
 	}
 	if running.Revision == 0 {
 		if f.Joining() {
-			return member.Spec{}, errors.New("the directory has no spec yet; a control plane that founded the cluster writes it")
+			return member.Spec{}, errors.New("the directory has no spec yet; waiting for a founding control plane to write it")
 		}
-		if running, err = formedWith(f.Cluster); err != nil {
+		if running, err = initialSpec(f.Cluster); err != nil {
 			return running, err
 		}
 	}
 	return running, f.Directory.DB.RestoreSpec(ctx, running)
 }
 
-// formedWith is revision 0.
-func formedWith(c cluster.Cluster) (member.Spec, error) {
+// initialSpec returns revision 0, the spec that the cluster was formed with.
+func initialSpec(c cluster.Cluster) (member.Spec, error) {
 	return SpecOf(0, c)
 }
 
-// SpecOf is a revision of the spec.
+// SpecOf returns the shared part of a cluster file as the given revision.
 func SpecOf(revision uint64, c cluster.Cluster) (member.Spec, error) {
 	shared := cluster.Shared(c)
 	text, err := cluster.MarshalSpec(shared)
 	return member.Spec{Revision: revision, ControlPlanes: shared.Spec.Servers.ControlPlanes, Text: string(text)}, err
 }
 
+// ParseSpec parses and validates the text of a revision. name identifies it in errors.
 func ParseSpec(name, text string) (cluster.Cluster, error) {
 	c, problems := cluster.ParseSpec(name, []byte(text), cluster.Beside{})
 	return c, cluster.Err(problems)
@@ -218,9 +219,9 @@ func ParseSpec(name, text string) (cluster.Cluster, error) {
 // SpecConfigMap is the ConfigMap in kube-system that shows the spec.
 const SpecConfigMap = "muster-spec"
 
-// MirrorSpec shows the spec in Kubernetes, without passwords: whoever reads the
-// ConfigMaps of kube-system may see it. Nor is there a sum of the text that has them,
-// by which a weak one could be guessed. It is no source: the servers keep theirs.
+// MirrorSpec publishes the spec in a ConfigMap. Passwords are omitted, because anyone who can read
+// ConfigMaps in kube-system can see it. So is the hash of the full text, which would allow guessing a
+// weak password. The ConfigMap is informational: each server stores its own copy of the spec.
 func MirrorSpec(ctx context.Context, authority seam.Authority, s member.Spec) error {
 	c, err := ParseSpec("the spec", s.Text)
 	if err != nil {
@@ -235,9 +236,9 @@ func MirrorSpec(ctx context.Context, authority seam.Authority, s member.Spec) er
 	if err != nil {
 		return err
 	}
-	if there, _ := strconv.ParseUint(data["revision"], 10, 64); version != "" && (there > s.Revision || maps.Equal(data, want)) {
+	if mirrored, _ := strconv.ParseUint(data["revision"], 10, 64); version != "" && (mirrored > s.Revision || maps.Equal(data, want)) {
 		return nil
 	}
-	_, err = authority.WriteConfigMap(ctx, SpecConfigMap, want, version) // another that was faster wrote the same, or a higher one
+	_, err = authority.WriteConfigMap(ctx, SpecConfigMap, want, version) // a concurrent writer wrote the same revision or a higher one
 	return err
 }

@@ -17,18 +17,19 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// narrowHead begins the text of a spec that is for workers. Agents of earlier releases
-// read over it.
-const narrowHead = "# For workers: what the add-ons hold is on control planes alone.\n"
+// redactedHeader is the first line of a spec that was redacted for workers. Agents of earlier releases
+// ignore it. It is stored and compared, so its text must not change.
+const redactedHeader = "# For workers: what the add-ons hold is on control planes alone.\n"
 
-func IsRedacted(s member.Spec) bool { return strings.HasPrefix(s.Text, narrowHead) }
+// IsRedacted reports whether s is the result of RedactForWorker.
+func IsRedacted(s member.Spec) bool { return strings.HasPrefix(s.Text, redactedHeader) }
 
-// RedactForWorker is a revision without what only control planes run by: the key for S3, and the
-// manifests of the add-ons, which may hold Secrets. Their names stay, because a worker's own cluster
-// file may refer to one.
+// RedactForWorker removes what only control planes need from a revision: the S3 credentials and the
+// add-on manifests, which may contain Secrets. Add-on names are kept, because a worker's own cluster
+// file may refer to them.
 //
-// New keys of the cluster file need nothing here: cluster.MarshalSpec writes them so that
-// agents of earlier releases read over them.
+// New cluster file keys need no handling here: cluster.MarshalSpec writes them in a form that agents
+// of earlier releases ignore.
 func RedactForWorker(s member.Spec) (member.Spec, cluster.AgentSource, error) {
 	if IsRedacted(s) {
 		return s, cluster.AgentSource{}, nil
@@ -42,12 +43,11 @@ func RedactForWorker(s member.Spec) (member.Spec, cluster.AgentSource, error) {
 	}
 	c.Spec.Upkeep.Snapshots.S3 = cluster.S3{}
 	text, err := cluster.MarshalSpec(c)
-	s.Text = narrowHead + string(text)
+	s.Text = redactedHeader + string(text)
 	return s, c.Spec.Agent, err
 }
 
-// sameSpec says whether two texts are of one revision, as control planes and workers
-// have it.
+// sameSpec reports whether a and b are the same revision, even if one of them is redacted.
 func sameSpec(a, b member.Spec) bool {
 	if a.Text == b.Text || IsRedacted(a) == IsRedacted(b) {
 		return a.Text == b.Text
@@ -57,52 +57,52 @@ func sameSpec(a, b member.Spec) bool {
 	return errA == nil && errB == nil && a.Text == b.Text
 }
 
-// specServer answers for the cluster's spec: an operator who applies one, and the other
-// servers. It remembers what a thousand of them ask for every few seconds.
-type specServer struct {
+// SpecServer serves the cluster's spec to other servers. It caches its answers, because a thousand
+// servers may poll it every few seconds.
+type SpecServer struct {
 	*session.Session
-	known   *SpecState
-	program seam.Program // nil is never exchanged
+	state   *SpecState
+	program seam.Program // nil if agent upgrades are disabled
 
-	mu     sync.Mutex
-	whole  member.Spec // as control planes get it
-	less   member.Spec // as workers do
-	sums   []string    // of both
-	agents []string    // sha256 of the pinned ones
-	roles  map[string]member.Role
-	read   time.Time // when roles were
+	mu          sync.Mutex
+	full        member.Spec // for control planes
+	redacted    member.Spec // for workers
+	sums        []string    // sha256 of full and of redacted
+	agents      []string    // sha256 of the pinned agents
+	roles       map[string]member.Role
+	rolesReadAt time.Time
 }
 
-// take makes a revision the one that is given out.
-func (s *specServer) take(newest member.Spec) error {
-	if s.whole == newest {
+// cache makes newest the revision that is served.
+func (s *SpecServer) cache(newest member.Spec) error {
+	if s.full == newest {
 		return nil
 	}
-	less, pinned, err := RedactForWorker(newest)
+	redacted, pinned, err := RedactForWorker(newest)
 	if err != nil {
-		return fmt.Errorf("revision %d of the spec: %w", newest.Revision, err)
+		return fmt.Errorf("spec revision %d: %w", newest.Revision, err)
 	}
-	s.whole, s.less, s.sums = newest, less, []string{newest.Sum(), less.Sum()}
+	s.full, s.redacted, s.sums = newest, redacted, []string{newest.Sum(), redacted.Sum()}
 	s.agents = slices.Collect(maps.Values(pinned.SHA256))
 	return nil
 }
 
-// roleOf is the role in the caller's row. Rows are read anew every few seconds, by one
-// of those who ask; the others go by what was there.
-func (s *specServer) roleOf(ctx context.Context, from agent.Caller) (member.Role, error) {
+// roleOf returns the caller's role in the directory. Every few seconds one caller refreshes the roles,
+// while the others use the cached ones.
+func (s *SpecServer) roleOf(ctx context.Context, from agent.Caller) (member.Role, error) {
 	now := s.Now()
 	s.mu.Lock()
-	role, there := s.roles[from.Inst]
-	known := there && now.Sub(s.read) < PollInterval
-	if !known {
-		s.read = now
+	role, found := s.roles[from.Inst]
+	fresh := found && now.Sub(s.rolesReadAt) < PollInterval
+	if !fresh {
+		s.rolesReadAt = now
 	}
 	s.mu.Unlock()
-	if known {
+	if fresh {
 		return role, nil
 	}
 	rows, err := s.Directory.Members(ctx)
-	if err != nil && there {
+	if err != nil && found {
 		return role, nil
 	}
 	if err != nil {
@@ -115,19 +115,18 @@ func (s *specServer) roleOf(ctx context.Context, from agent.Caller) (member.Role
 	s.mu.Lock()
 	s.roles = roles
 	s.mu.Unlock()
-	if role, there = roles[from.Inst]; !there {
-		return "", fmt.Errorf("instance %s has no row in the directory: ask for a role first: %w", from.Inst, agent.ErrRefused)
+	if role, found = roles[from.Inst]; !found {
+		return "", fmt.Errorf("instance %s is not in the directory and must request a role first: %w", from.Inst, agent.ErrRefused)
 	}
 	return role, nil
 }
 
-// Spec answers a server that asks for the cluster's spec, from what this control plane
-// saw last. Workers get less than control planes.
-func (s *specServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRequest) (member.Spec, error) {
+// Spec returns the newest revision that this control plane has seen. Workers receive it redacted.
+func (s *SpecServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRequest) (member.Spec, error) {
 	if _, err := s.Directory.Open(); err != nil {
 		return member.Spec{}, err
 	}
-	_, newest := s.known.Read()
+	_, newest := s.state.Read()
 	if newest.Text == "" {
 		return newest, fmt.Errorf("this control plane has not read the cluster's spec yet: %w", agent.ErrNotReady)
 	}
@@ -137,14 +136,14 @@ func (s *specServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRe
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.take(newest); err != nil {
+	if err := s.cache(newest); err != nil {
 		return member.Spec{}, err
 	}
 	known := r.Sum == "" || r.Sum == s.sums[0]
 	if role != member.ControlPlane {
 		known = known || r.Sum == s.sums[1]
-		if s.narrows(r) {
-			newest = s.less
+		if s.shouldRedact(r) {
+			newest = s.redacted
 		}
 	}
 	if newest.Revision == r.Known && known {
@@ -153,11 +152,11 @@ func (s *specServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRe
 	return newest, nil
 }
 
-// narrows says whether workers get less. While agents are exchanged they get the whole:
-// it may be for those of an earlier release, of which a worker that has less would take
-// the control planes' spec for another one of that revision. Where none is pinned the
-// caller says whether it knows better.
-func (s *specServer) narrows(r agent.SpecRequest) bool {
+// shouldRedact reports whether a worker receives the redacted spec. During an agent upgrade it
+// receives the full one: the target may be an earlier release, in which a worker with a redacted spec
+// would report a revision conflict. If no agent is pinned, the caller states whether it supports
+// redaction.
+func (s *SpecServer) shouldRedact(r agent.SpecRequest) bool {
 	if len(s.agents) == 0 || s.program == nil {
 		return r.Narrow
 	}
@@ -165,26 +164,26 @@ func (s *specServer) narrows(r agent.SpecRequest) bool {
 	return err == nil && slices.Contains(s.agents, running)
 }
 
-// FetchFullSpec gives a control plane that was a worker the whole of the revision that it keeps,
-// before it applies add-ons by it.
-func (f *specFollower) FetchFullSpec(ctx context.Context, d election.Decree) error {
+// FetchFullSpec replaces the redacted spec of a worker that became a control plane with the full one,
+// before any add-ons are applied from it.
+func (f *SpecFollower) FetchFullSpec(ctx context.Context, d election.Decree) error {
 	running, _ := f.revisions.Running()
 	if !IsRedacted(running) {
 		return nil
 	}
-	err := f.Board.WaitFor(ctx, "the spec as control planes have it", func(ctx context.Context) error {
-		var whole member.Spec
+	err := f.Board.WaitFor(ctx, "the full spec from a control plane", func(ctx context.Context) error {
+		var full member.Spec
 		err := f.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
-			whole, err = f.Fabric.Calls.Spec(ctx, p, agent.SpecRequest{Known: running.Revision, Sum: running.Sum(), Narrow: true})
+			full, err = f.Fabric.Calls.Spec(ctx, p, agent.SpecRequest{Known: running.Revision, Sum: running.Sum(), Narrow: true})
 			return err
 		})
-		if err == nil && (whole.Text == "" || IsRedacted(whole)) {
-			err = fmt.Errorf("the control planes still take this server for a worker: %w", agent.ErrNotReady)
+		if err == nil && (full.Text == "" || IsRedacted(full)) {
+			err = fmt.Errorf("the control planes still list this server as a worker: %w", agent.ErrNotReady)
 		}
 		if err != nil {
 			return err
 		}
-		_, err = f.revisions.Keep(whole)
+		_, err = f.revisions.Keep(full)
 		return err
 	})
 	if err != nil {

@@ -14,22 +14,22 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// encryptionServer gives the keys of Secrets to control planes that join, and exchanges
-// them when an operator says so.
-type encryptionServer struct {
+// EncryptionServer sends the Secrets encryption keys to joining control planes, and rotates them at an
+// operator's request.
+type EncryptionServer struct {
 	*session.Session
 	encryption seam.Encryption
 
-	setting sync.Mutex // one exchange of this server's keys at a time
-	turning sync.Mutex // and one look at those of all
-	known   map[string]encryption.Keys
-	rewrite rewriting
-	lived   uint64      // the number of restores when rewrite began
-	others  atomic.Bool // another control plane does the steps, and rewrite may be out of date
+	keysMu           sync.Mutex                 // serialises changes to this server's keys
+	rotationMu       sync.Mutex                 // serialises rotation steps
+	known            map[string]encryption.Keys // by keysSum
+	rewrite          rewriteProgress
+	rewriteRestore   uint64      // the restore number when rewrite started
+	rotatedElsewhere atomic.Bool // another control plane is driving the rotation, so rewrite may be stale
 }
 
-// sumOf names keys to those who may not see them.
-func sumOf(keys encryption.Keys) (string, error) {
+// keysSum identifies a set of keys without revealing them.
+func keysSum(keys encryption.Keys) (string, error) {
 	if keys.None() {
 		return "", nil
 	}
@@ -37,32 +37,33 @@ func sumOf(keys encryption.Keys) (string, error) {
 	return fmt.Sprintf("%x", sha256.Sum256(data)), err
 }
 
-// life is the number of restores so far. It is an error while this server takes part in one, because
-// the restore decides which keys the server needs.
-func (s *encryptionServer) life() (uint64, error) {
+// restoreNumber returns the number of restores so far. It fails while this server is taking part in
+// one, because the restore determines which keys the server needs.
+func (s *EncryptionServer) restoreNumber() (uint64, error) {
 	vote, err := s.Fabric.Restore.State()
 	if err == nil && (vote.Stopped || s.Board.Read().Restore != "") {
-		err = fmt.Errorf("%s is taking part in a restore of etcd; run the command again when bootstrap status no longer shows it: %w", s.Self.Node.Name, agent.ErrNotReady)
+		err = fmt.Errorf("%s is taking part in an etcd restore; run the command again when bootstrap status shows that it has finished: %w", s.Self.Node.Name, agent.ErrNotReady)
 	}
 	return vote.Life.Number, err
 }
 
-// controlPlane refuses callers that are none.
-func (s *encryptionServer) controlPlane(ctx context.Context, from agent.Caller) (member.Member, error) {
+// requireControlPlane returns the caller's directory entry, or an error if the caller is not a control
+// plane.
+func (s *EncryptionServer) requireControlPlane(ctx context.Context, from agent.Caller) (member.Member, error) {
 	row, err := s.Directory.Member(ctx, from)
 	if err != nil {
 		return row, err
 	}
 	if row.Role != member.ControlPlane {
-		return row, fmt.Errorf("the directory says that %s is a %s; the keys of Secrets go to control planes only: %w", row.Name, row.Role, agent.ErrRefused)
+		return row, fmt.Errorf("%s is listed as a %s in the directory; only control planes receive the Secrets encryption keys: %w", row.Name, row.Role, agent.ErrRefused)
 	}
-	return row, s.Directory.CheckCurrent(ctx) // a directory that was given up may call others so
+	return row, s.Directory.CheckCurrent(ctx) // an abandoned directory may list outdated roles
 }
 
-// Encryption tells another control plane how this one's API server encrypts Secrets, and
-// seals the keys to it where it asks for them.
-func (s *encryptionServer) Encryption(ctx context.Context, from agent.Caller, r agent.EncryptionRequest) (agent.EncryptionReply, error) {
-	row, err := s.controlPlane(ctx, from)
+// Encryption reports this API server's encryption state to another control plane. If the request has a
+// public key, the reply includes the keys, encrypted to it.
+func (s *EncryptionServer) Encryption(ctx context.Context, from agent.Caller, r agent.EncryptionRequest) (agent.EncryptionReply, error) {
+	row, err := s.requireControlPlane(ctx, from)
 	if err != nil {
 		return agent.EncryptionReply{}, err
 	}
@@ -75,15 +76,15 @@ func (s *encryptionServer) Encryption(ctx context.Context, from agent.Caller, r 
 		return reply, err
 	}
 	if reply.Sealed, err = s.Fabric.Trust.Seal(r.PublicKey, plain); err == nil {
-		s.Log.Info("keys of Secrets handed over", "to", row.Name, "keys", keys)
+		s.Log.Info("sent the Secrets encryption keys", "to", row.Name, "keys", keys)
 	}
 	return reply, err
 }
 
-// state is how this server's API server encrypts Secrets.
-func (s *encryptionServer) state(ctx context.Context) (agent.EncryptionReply, encryption.Keys, error) {
+// state returns the encryption state and the keys of this server's API server.
+func (s *EncryptionServer) state(ctx context.Context) (agent.EncryptionReply, encryption.Keys, error) {
 	var reply agent.EncryptionReply
-	if _, err := s.life(); err != nil {
+	if _, err := s.restoreNumber(); err != nil {
 		return reply, encryption.Keys{}, err
 	}
 	keys, serves, err := s.encryption.EncryptionKeys()
@@ -91,7 +92,7 @@ func (s *encryptionServer) state(ctx context.Context) (agent.EncryptionReply, en
 		return reply, keys, err
 	}
 	reply.Serves = serves
-	if reply.Sum, err = sumOf(keys); err != nil {
+	if reply.Sum, err = keysSum(keys); err != nil {
 		return reply, keys, err
 	}
 	if reply.Receiver, err = s.Fabric.Trust.Receiver(); err != nil {
@@ -99,49 +100,49 @@ func (s *encryptionServer) state(ctx context.Context) (agent.EncryptionReply, en
 	}
 	if serves {
 		if reply.Loaded, err = s.encryption.EncryptionLoaded(ctx); err != nil {
-			s.Log.Debug("which keys of Secrets the API server has", "error", err)
+			s.Log.Debug("checking which Secrets encryption keys the API server has loaded", "error", err)
 		}
 	}
 	return reply, keys, nil
 }
 
-// SetEncryption takes other keys from a control plane that exchanges them.
-func (s *encryptionServer) SetEncryption(ctx context.Context, from agent.Caller, r agent.NewEncryption) error {
-	if _, err := s.controlPlane(ctx, from); err != nil {
+// SetEncryption accepts new keys from the control plane that is driving a rotation.
+func (s *EncryptionServer) SetEncryption(ctx context.Context, from agent.Caller, r agent.NewEncryption) error {
+	if _, err := s.requireControlPlane(ctx, from); err != nil {
 		return err
 	}
 	keys, err := session.OpenKeys(s.Fabric.Trust, r.Sealed)
 	if err != nil {
 		return err
 	}
-	s.others.Store(true)
+	s.rotatedElsewhere.Store(true)
 	return s.set(ctx, keys, r.Was)
 }
 
-// set replaces the keys of this server, if they still are what was seen. So an exchange
-// that somebody else went on with does no harm any more.
-func (s *encryptionServer) set(ctx context.Context, keys encryption.Keys, was string) error {
-	s.setting.Lock()
-	defer s.setting.Unlock()
-	if _, err := s.life(); err != nil {
+// set replaces this server's keys if their sum is still was. This makes a stale request harmless after
+// another control plane has continued the rotation.
+func (s *EncryptionServer) set(ctx context.Context, keys encryption.Keys, was string) error {
+	s.keysMu.Lock()
+	defer s.keysMu.Unlock()
+	if _, err := s.restoreNumber(); err != nil {
 		return err
 	}
 	have, _, err := s.encryption.EncryptionKeys()
 	if err != nil {
 		return err
 	}
-	sum, err := sumOf(have)
+	sum, err := keysSum(have)
 	switch {
 	case err != nil:
 		return err
 	case sum != was:
-		return fmt.Errorf("the keys of Secrets on %s have changed meanwhile; look again: %w", s.Self.Node.Name, agent.ErrNotReady)
+		return fmt.Errorf("the Secrets encryption keys on %s were changed concurrently; try again: %w", s.Self.Node.Name, agent.ErrNotReady)
 	case !keys.Reads(have.Writes()):
-		return fmt.Errorf("%s encrypts Secrets with the key %s, which the new ones lack: %w", s.Self.Node.Name, have.Writes(), agent.ErrRefused)
+		return fmt.Errorf("%s encrypts Secrets with key %s, which is missing from the new keys: %w", s.Self.Node.Name, have.Writes(), agent.ErrRefused)
 	}
 	if err := s.encryption.SetEncryptionKeys(ctx, keys); err != nil {
 		return err
 	}
-	s.Log.Warn("keys of Secrets", "before", have, "now", keys)
+	s.Log.Warn("changed the Secrets encryption keys", "before", have, "now", keys)
 	return nil
 }

@@ -12,15 +12,15 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Deps are what maintaining a running cluster needs.
+// Deps are the dependencies of this package.
 type Deps struct {
 	Host         seam.Upkeep
-	Certificates seam.Certificates // nil renews nothing
+	Certificates seam.Certificates // nil disables certificate renewal
 	CAs          seam.ClusterCAs
 	Names        seam.ServerNames
 	Encryption   seam.Encryption
 	Revisions    seam.Revisions
-	Health       upkeepHealth
+	Health       healthChecker
 	Turns        turns.Components
 	Servers      func(context.Context) []member.Status
 	// SuspendIPs withdraws this server's Elastic IPs until resume is called.
@@ -29,8 +29,8 @@ type Deps struct {
 	AgentOnTrial func() bool
 }
 
-// upkeepHealth reports the health of this node, its API server and etcd.
-type upkeepHealth interface {
+// healthChecker reports the health of this node, its API server and etcd.
+type healthChecker interface {
 	NodeState(ctx context.Context, name string) (plan.NodeState, error)
 	Healthy(ctx context.Context) error
 	EtcdMembers(ctx context.Context) ([]plan.EtcdMember, error)
@@ -39,11 +39,11 @@ type upkeepHealth interface {
 
 // Components are the components of this package.
 type Components struct {
-	Scheduler    *Scheduler
-	Certificates *CertificateRenewer
-	CAs          *caRenewal
-	Snapshots    *Snapshotter
-	Encryption   *encryptionServer
+	Scheduler    *Scheduler          // runs the disruptive tasks
+	Certificates *CertificateRenewer // renews this server's certificates
+	CAs          *CARenewer          // serves bootstrap rotate ca
+	Snapshots    *Snapshotter        // saves and copies etcd snapshots
+	Encryption   *EncryptionServer   // serves and rotates the Secrets encryption keys
 }
 
 // New wires the components.
@@ -52,9 +52,9 @@ func New(s *session.Session, d Deps) Components {
 	status := &upkeepStatus{Session: s, upgrades: host.Upgrades}
 	c := Components{
 		Certificates: &CertificateRenewer{Session: s, certificates: d.Certificates, cas: d.CAs, names: d.Names, revisions: d.Revisions, agentOnTrial: d.AgentOnTrial},
-		CAs:          &caRenewal{Session: s, cas: host.CAs, server: server},
+		CAs:          &CARenewer{Session: s, cas: host.CAs, server: server},
 		Snapshots:    &Snapshotter{Session: s, store: host.Snapshots, etcd: host.Etcd, quorum: d.Health, server: server, servers: d.Servers},
-		Encryption:   &encryptionServer{Session: s, encryption: d.Encryption},
+		Encryption:   &EncryptionServer{Session: s, encryption: d.Encryption},
 	}
 	c.Scheduler = &Scheduler{
 		Session: s, turns: host.Turns, status: status, kubernetes: d.Health, server: server,
@@ -62,7 +62,7 @@ func New(s *session.Session, d Deps) Components {
 		Tasks: []Task{
 			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates},
 			c.CAs,
-			&defrag{Session: s, status: status, etcd: host.Etcd, hands: host.Defragmenter},
+			&defrag{Session: s, status: status, etcd: host.Etcd, defragmenter: host.Defragmenter},
 			&reboot{Session: s, status: status, system: host.System},
 		},
 	}

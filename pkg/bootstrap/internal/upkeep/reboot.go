@@ -12,41 +12,41 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// reboot is the task of rebooting for the operating system.
+// reboot is the task of rebooting when the operating system requires it.
 type reboot struct {
 	*session.Session
-	status *upkeepStatus
-	system seam.System
-	done   time.Time // when this boot ended one
+	status     *upkeepStatus
+	system     seam.System
+	lastReboot time.Time // when the last reboot completed; zero if there was none in this run
 }
 
 const (
-	// rebootRest keeps a system that asks again at every boot from doing nothing else.
-	rebootRest = 12 * time.Hour
-	// rebootSteady is longer than Kubernetes needs to miss a kubelet: until then it may call a
-	// node Ready from before the reboot.
-	rebootSteady = time.Minute
+	// rebootCooldown prevents a reboot loop on a system that requests a reboot after every boot.
+	rebootCooldown = 12 * time.Hour
+	// rebootSettleDelay is longer than Kubernetes takes to notice a missing kubelet. Until then, the
+	// node's Ready condition may date from before the reboot.
+	rebootSettleDelay = time.Minute
 )
 
 func (*reboot) kind() member.Task                     { return member.TaskReboot }
 func (*reboot) Prepare(context.Context, string) error { return nil }
 
 func (r *reboot) due(context.Context) (string, error) {
-	if r.Cluster.Spec.Upkeep.Reboots != cluster.RebootsRequired || r.Now().Sub(r.done) < rebootRest || r.system.RebootReason() == "" {
+	if r.Cluster.Spec.Upkeep.Reboots != cluster.RebootsRequired || r.Now().Sub(r.lastReboot) < rebootCooldown || r.system.RebootReason() == "" {
 		return "", nil
 	}
 	return r.system.Boot(), nil
 }
 
-func (r *reboot) carryOut(ctx context.Context, boot string) (string, bool, error) {
+func (r *reboot) execute(ctx context.Context, boot string) (string, bool, error) {
 	if boot != r.system.Boot() {
-		r.done = r.Now()
-		r.status.say("it is back, and has to be Ready after a minute")
-		return "rebooted", false, session.Sleep(ctx, rebootSteady)
+		r.lastReboot = r.Now()
+		r.status.setDetail("rebooted; checking in one minute that the node is Ready")
+		return "rebooted", false, session.Sleep(ctx, rebootSettleDelay)
 	}
-	r.status.say("it reboots, because " + r.system.RebootReason())
+	r.status.setDetail("rebooting because " + r.system.RebootReason())
 	if err := r.system.Reboot(ctx); err != nil {
 		return "", false, err
 	}
-	return "", false, cmp.Or(session.Sleep(ctx, 5*time.Minute), errors.New("systemd does not reboot; systemctl list-jobs shows what it waits for"))
+	return "", false, cmp.Or(session.Sleep(ctx, 5*time.Minute), errors.New("systemd has not rebooted the server; see systemctl list-jobs for blocking jobs"))
 }

@@ -14,25 +14,26 @@ import (
 )
 
 const (
-	// rotationWork bounds one look in a turn, which another takes over after three minutes.
-	rotationWork = 100 * time.Second
-	// rewriteWork is how long Secrets are rewritten before it is said how far that is.
-	rewriteWork = 10 * time.Second
+	// rotationStepTimeout bounds one step. Another control plane can take over the turn after three
+	// minutes.
+	rotationStepTimeout = 100 * time.Second
+	// rewriteBatchDuration is how long Secrets are rewritten between progress reports.
+	rewriteBatchDuration = 10 * time.Second
 )
 
-// Rotation is what one look at the keys of Secrets came to.
+// Rotation is the result of one step in rotating the Secrets encryption key.
 type Rotation struct {
-	// Step is what was done, or would be; empty while something has to come first.
+	// Step is the step that was performed, or would be. It is empty while the rotation is waiting.
 	Step encryption.Step `json:"step,omitempty"`
-	// State says so in a sentence.
+	// State describes the result in a sentence.
 	State string `json:"state"`
-	// Done says that every API server has one key, with which every Secret is encrypted.
+	// Done is true when every API server has a single key, and every Secret is encrypted with it.
 	Done bool `json:"done"`
 }
 
-// rewriting is how far the Secrets are written anew with a key. It is not kept: one that
-// has the key already is not written again.
-type rewriting struct {
+// rewriteProgress tracks the re-encryption of Secrets with a key. It is not persisted, because a
+// Secret that already uses the key is not written again.
+type rewriteProgress struct {
 	key, next string
 	written   int
 	left      int
@@ -46,28 +47,28 @@ type keyHolder struct {
 	keys encryption.Keys
 }
 
-// RotateEncryption does one step of exchanging the key with which API servers encrypt
-// Secrets: whoever asks again until it is done finishes what anybody began. begin makes a
-// new key where nothing is under way; without yes it only looks.
-func (s *encryptionServer) RotateEncryption(ctx context.Context, yes, begin bool) (Rotation, error) {
-	s.turning.Lock()
-	defer s.turning.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, rotationWork)
+// RotateEncryption performs one step of rotating the Secrets encryption key. Calling it until the
+// result is Done finishes any rotation, wherever it was started. begin generates a new key unless a
+// rotation is in progress. Without yes it is a dry run.
+func (s *EncryptionServer) RotateEncryption(ctx context.Context, yes, begin bool) (Rotation, error) {
+	s.rotationMu.Lock()
+	defer s.rotationMu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, rotationStepTimeout)
 	defer cancel()
 	db, err := s.Directory.Open()
 	if err != nil {
-		return Rotation{}, fmt.Errorf("run it on a control plane: %w", err)
+		return Rotation{}, fmt.Errorf("run this command on a control plane: %w", err)
 	}
 	if err := s.Directory.CheckCurrent(ctx); err != nil {
 		return Rotation{}, err
 	}
-	if yes { // nobody joins with keys that change meanwhile
+	if yes { // hold the turn, so that no control plane joins while the keys change
 		turn, err := s.Directory.AcquireTurn(ctx, "encryption")
 		if err != nil {
 			return Rotation{}, err
 		}
 		if !turn.Granted {
-			return Rotation{State: fmt.Sprintf("It is the turn of %s, which joins, leaves or renews certificates; this is next.", s.Directory.NameOf(ctx, turn.Holder))}, nil
+			return Rotation{State: fmt.Sprintf("Waiting for %s, which is joining, leaving or renewing certificates.", s.Directory.NameOf(ctx, turn.Holder))}, nil
 		}
 		defer s.Directory.ReleaseTurn(ctx, turn)
 	}
@@ -80,10 +81,10 @@ func (s *encryptionServer) RotateEncryption(ctx context.Context, yes, begin bool
 		keys = append(keys, h.keys)
 	}
 	if !yes {
-		return Rotation{State: outlook(keys)}, nil
+		return Rotation{State: describeRotation(keys)}, nil
 	}
 	if late := notLoaded(holders); len(late) > 0 {
-		return Rotation{State: fmt.Sprintf("The API server of %s has not loaded its keys yet; it looks for them every minute.", strings.Join(late, ", "))}, nil
+		return Rotation{State: fmt.Sprintf("Waiting for the API server on %s to load its keys; it checks for changes every minute.", strings.Join(late, ", "))}, nil
 	}
 	if begin && !encryption.UnderWay(keys) {
 		return s.beginRotation(ctx, holders)
@@ -91,18 +92,18 @@ func (s *encryptionServer) RotateEncryption(ctx context.Context, yes, begin bool
 	return s.rotate(ctx, holders, keys)
 }
 
-// outlook says what a rotation would do.
-func outlook(keys []encryption.Keys) string {
+// describeRotation returns the text of a dry run.
+func describeRotation(keys []encryption.Keys) string {
 	switch {
 	case encryption.UnderWay(keys):
-		return "A rotation was begun and is not over: it would be finished."
+		return "A rotation is in progress and would be completed."
 	case keys[0].None():
-		return "Secrets are not encrypted in etcd: every API server would get a key, for which it starts anew, one after the other, and then every Secret would be encrypted."
+		return "Secrets are not encrypted in etcd. Each API server would get a key and restart, one at a time, and then all Secrets would be encrypted."
 	}
-	return fmt.Sprintf("Secrets are encrypted with the key %s: every API server would get a new one, every Secret would be encrypted with that, and the former key would be deleted.", keys[0].Writes())
+	return fmt.Sprintf("Secrets are encrypted with key %s. Each API server would get a new key, all Secrets would be re-encrypted with it, and the old key would be deleted.", keys[0].Writes())
 }
 
-// notLoaded names those whose API server does not run with the keys that they have.
+// notLoaded returns the control planes whose API server has not loaded its current keys.
 func notLoaded(holders []keyHolder) (names []string) {
 	for _, h := range holders {
 		if !h.Loaded {
@@ -112,9 +113,9 @@ func notLoaded(holders []keyHolder) (names []string) {
 	return names
 }
 
-// keyHolders asks every control plane that has an API server, this one first. All must
-// answer: one that is not asked could not read what the others write later.
-func (s *encryptionServer) keyHolders(ctx context.Context, db seam.Directory) ([]keyHolder, error) {
+// keyHolders queries every control plane that has an API server, and lists this one first. All must
+// respond: one that is skipped could not decrypt what the others write later.
+func (s *EncryptionServer) keyHolders(ctx context.Context, db seam.Directory) ([]keyHolder, error) {
 	rows, err := db.Members(ctx)
 	if err != nil {
 		return nil, err
@@ -133,38 +134,38 @@ func (s *encryptionServer) keyHolders(ctx context.Context, db seam.Directory) ([
 			continue
 		}
 		h := keyHolder{Member: m}
-		if err := s.askKeys(ctx, &h); err != nil {
+		if err := s.fetchKeys(ctx, &h); err != nil {
 			missing = append(missing, fmt.Sprintf("%s (%v)", m.Name, err))
-		} else if h.Serves { // else it gets them when it joins
+		} else if h.Serves { // otherwise it receives the keys when it joins
 			holders = append(holders, h)
 		}
 	}
 	if len(missing) > 0 {
-		return nil, fmt.Errorf("every control plane has to take part, and these do not: %s. Start them, or remove those that are gone for good (bootstrap remove), and run the command again: %w",
+		return nil, fmt.Errorf("all control planes must take part, but these are unavailable: %s. Start them, or remove any that are permanently gone (bootstrap remove), and run the command again: %w",
 			strings.Join(missing, "; "), agent.ErrNotReady)
 	}
 	return holders, nil
 }
 
-// askKeys asks one for its state, and for its keys where nobody else has the same.
-func (s *encryptionServer) askKeys(ctx context.Context, h *keyHolder) (err error) {
-	const each = 15 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, each)
+// fetchKeys fills in the state of h, and fetches its keys unless they are already known.
+func (s *EncryptionServer) fetchKeys(ctx context.Context, h *keyHolder) (err error) {
+	const timeout = 15 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	at := agent.Peer{Inst: h.Inst, Address: h.Address}
-	h.EncryptionReply, err = s.Fabric.Calls.Encryption(ctx, at, agent.EncryptionRequest{})
+	peer := agent.Peer{Inst: h.Inst, Address: h.Address}
+	h.EncryptionReply, err = s.Fabric.Calls.Encryption(ctx, peer, agent.EncryptionRequest{})
 	if err != nil || h.Sum == "" {
 		return err
 	}
-	var there bool
-	if h.keys, there = s.known[h.Sum]; there {
+	var found bool
+	if h.keys, found = s.known[h.Sum]; found {
 		return nil
 	}
 	public, err := s.Fabric.Trust.Receiver()
 	if err != nil {
 		return err
 	}
-	reply, err := s.Fabric.Calls.Encryption(ctx, at, agent.EncryptionRequest{PublicKey: public})
+	reply, err := s.Fabric.Calls.Encryption(ctx, peer, agent.EncryptionRequest{PublicKey: public})
 	if err != nil {
 		return err
 	}
@@ -174,8 +175,8 @@ func (s *encryptionServer) askKeys(ctx context.Context, h *keyHolder) (err error
 	return s.remember(h.keys)
 }
 
-func (s *encryptionServer) remember(keys encryption.Keys) error {
-	sum, err := sumOf(keys)
+func (s *EncryptionServer) remember(keys encryption.Keys) error {
+	sum, err := keysSum(keys)
 	if s.known == nil {
 		s.known = map[string]encryption.Keys{}
 	}
@@ -183,22 +184,22 @@ func (s *encryptionServer) remember(keys encryption.Keys) error {
 	return err
 }
 
-// beginRotation gives this server a new key, which only decrypts: the others get it next.
-func (s *encryptionServer) beginRotation(ctx context.Context, holders []keyHolder) (Rotation, error) {
+// beginRotation adds a new, decrypt-only key on this server. The next step distributes it.
+func (s *EncryptionServer) beginRotation(ctx context.Context, holders []keyHolder) (Rotation, error) {
 	keys := holders[0].keys.Add()
-	s.Log.Warn("an operator's act", "act", "rotate encryption", "keys", keys)
-	s.rewrite = rewriting{}
-	return Rotation{Step: encryption.Spread, State: "There is a new key, which every API server gets to know."}, s.give(ctx, holders[0], keys)
+	s.Log.Warn("operator command", "act", "rotate encryption", "keys", keys)
+	s.rewrite = rewriteProgress{}
+	return Rotation{Step: encryption.Spread, State: "Generated a new key; distributing it to all API servers."}, s.sendKeys(ctx, holders[0], keys)
 }
 
-// rotate does the next step, where all API servers run with what they have.
-func (s *encryptionServer) rotate(ctx context.Context, holders []keyHolder, keys []encryption.Keys) (Rotation, error) {
-	life, err := s.life()
+// rotate performs the next step. All API servers must have loaded their current keys.
+func (s *EncryptionServer) rotate(ctx context.Context, holders []keyHolder, keys []encryption.Keys) (Rotation, error) {
+	restores, err := s.restoreNumber()
 	if err != nil {
 		return Rotation{}, err
 	}
-	if s.others.Swap(false) || life != s.lived { // a restore brings back Secrets with former keys
-		s.rewrite, s.lived = rewriting{}, life
+	if s.rotatedElsewhere.Swap(false) || restores != s.rewriteRestore { // a restore brings back Secrets encrypted with old keys
+		s.rewrite, s.rewriteRestore = rewriteProgress{}, restores
 	}
 	rewritten := ""
 	if s.rewrite.done {
@@ -206,36 +207,36 @@ func (s *encryptionServer) rotate(ctx context.Context, holders []keyHolder, keys
 	}
 	step, next := encryption.Next(keys, rewritten)
 	if step == encryption.Spread || step == encryption.Switch || step == encryption.Settled {
-		s.rewrite = rewriting{} // an API server may have written with a former key since
+		s.rewrite = rewriteProgress{} // an API server may have written with an old key since
 	}
 	r := Rotation{Step: step}
 	switch step {
 	case encryption.Settled:
-		s.known = nil // former keys have no place in memory either
-		r.Done, r.State = true, fmt.Sprintf("Every Secret is encrypted with the key %s, which all API servers have.", keys[0].Writes())
+		s.known = nil // drop the old keys from memory too
+		r.Done, r.State = true, fmt.Sprintf("All Secrets are encrypted with key %s, and all API servers have it.", keys[0].Writes())
 		return r, nil
 	case encryption.Rewrite:
 		err := s.rewriteSecrets(ctx, keys[0].Writes())
-		r.State = fmt.Sprintf("%d Secrets are encrypted with the new key, %d are left.", s.rewrite.written, s.rewrite.left)
+		r.State = fmt.Sprintf("Encrypted %d Secrets with the new key; %d remaining.", s.rewrite.written, s.rewrite.left)
 		return r, err
 	case encryption.Spread:
-		r.State = "Every API server gets to know the new key."
+		r.State = "Distributing the new key to all API servers."
 	case encryption.Switch:
-		r.State = "Every API server encrypts with the new key from now on."
+		r.State = "Switching all API servers to encrypt with the new key."
 	case encryption.Forget:
-		r.State = "The former key is deleted."
+		r.State = "Deleting the old key."
 	}
-	// Who keeps its keys is given them first: it has to know that others change theirs.
-	for _, keeps := range []bool{true, false} {
+	// Control planes whose keys do not change go first: they must learn that the others are changing.
+	for _, unchanged := range []bool{true, false} {
 		for i, h := range holders {
-			if next[i].Equal(keys[i]) != keeps || keeps && h.Inst == s.Self.Inst {
+			if next[i].Equal(keys[i]) != unchanged || unchanged && h.Inst == s.Self.Inst {
 				continue
 			}
-			if err := s.give(ctx, h, next[i]); err != nil {
-				return r, fmt.Errorf("%s did not take its keys; run the command again: %w", h.Name, err)
+			if err := s.sendKeys(ctx, h, next[i]); err != nil {
+				return r, fmt.Errorf("cannot update the keys on %s; run the command again: %w", h.Name, err)
 			}
-			if keys[i].None() { // its API server starts anew: the others wait for it
-				r.State = fmt.Sprintf("The API server of %s starts anew, with a key.", h.Name)
+			if keys[i].None() { // its API server restarts, and the others must wait for it
+				r.State = fmt.Sprintf("Restarting the API server on %s with an encryption key.", h.Name)
 				return r, nil
 			}
 		}
@@ -243,8 +244,8 @@ func (s *encryptionServer) rotate(ctx context.Context, holders []keyHolder, keys
 	return r, nil
 }
 
-// give replaces the keys of one control plane.
-func (s *encryptionServer) give(ctx context.Context, h keyHolder, keys encryption.Keys) error {
+// sendKeys replaces the keys of one control plane.
+func (s *EncryptionServer) sendKeys(ctx context.Context, h keyHolder, keys encryption.Keys) error {
 	if err := s.remember(keys); err != nil {
 		return err
 	}
@@ -262,15 +263,15 @@ func (s *encryptionServer) give(ctx context.Context, h keyHolder, keys encryptio
 	return s.Fabric.Calls.SetEncryption(ctx, agent.Peer{Inst: h.Inst, Address: h.Address}, agent.NewEncryption{Sealed: sealed, Was: h.Sum})
 }
 
-// rewriteSecrets goes on for a while.
-func (s *encryptionServer) rewriteSecrets(ctx context.Context, key string) error {
+// rewriteSecrets continues re-encrypting Secrets for up to rewriteBatchDuration.
+func (s *EncryptionServer) rewriteSecrets(ctx context.Context, key string) error {
 	if s.rewrite.key != key {
-		s.rewrite = rewriting{key: key}
+		s.rewrite = rewriteProgress{key: key}
 	}
-	for began := s.Now(); !s.rewrite.done && s.Now().Sub(began) < rewriteWork; {
+	for began := s.Now(); !s.rewrite.done && s.Now().Sub(began) < rewriteBatchDuration; {
 		next, written, left, err := s.encryption.RewriteSecrets(ctx, s.rewrite.next)
 		if err != nil {
-			return fmt.Errorf("encrypting the Secrets with the new key; run the command again: %w", err)
+			return fmt.Errorf("cannot encrypt Secrets with the new key; run the command again: %w", err)
 		}
 		s.rewrite.next, s.rewrite.left, s.rewrite.done = next, left, next == ""
 		s.rewrite.written += written

@@ -19,44 +19,45 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Task is what takes a server out of service for a while, and so is done in turns.
+// Task is work that takes a server out of service for a while, and therefore needs an upkeep turn.
 type Task interface {
 	kind() member.Task
-	// due says what is to be reached, "" when there is nothing to do. With an error it is to be
-	// done, but cannot be.
+	// due returns the goal to reach, or "" if there is nothing to do. An error means that the task is
+	// needed but cannot run.
 	due(ctx context.Context) (goal string, err error)
-	// Prepare is called before the node is drained, and again before it begins.
+	// Prepare is called before the node is drained, and again before the task starts.
 	Prepare(ctx context.Context, goal string) error
-	// carryOut is called until it returns no error, also after a reboot; outcome is a sentence.
-	carryOut(ctx context.Context, goal string) (outcome string, failed bool, err error)
+	// execute is retried until it returns no error, even across a reboot. outcome is a message for the
+	// operator.
+	execute(ctx context.Context, goal string) (outcome string, failed bool, err error)
 }
 
-// Pauses between two looks.
+// Intervals of the scheduler loop.
 const (
-	upkeepIdle   = 30 * time.Second
-	upkeepAgain  = 15 * time.Second
-	BusyInterval = 3 * time.Second
+	idleInterval   = 30 * time.Second
+	taskRetryDelay = 15 * time.Second
+	BusyInterval   = 3 * time.Second // while this server has the turn
 )
 
-// Scheduler does this server's tasks, each in its turn.
+// Scheduler runs this server's tasks, each in an upkeep turn.
 type Scheduler struct {
 	*session.Session
 	turns      seam.Turns
-	Tasks      []Task // the most urgent first
+	Tasks      []Task // most urgent first
 	status     *upkeepStatus
-	kubernetes upkeepHealth
+	kubernetes healthChecker
 	server     *turns.Service
 	drainer    *drain.Drainer
 	suspendIPs func(context.Context) (resume func())
 	gate       *turns.Gate
 }
 
-// Run looks for tasks until ctx ends.
-func (k *Scheduler) Run(ctx context.Context) error {
+// Run schedules tasks until ctx is cancelled.
+func (s *Scheduler) Run(ctx context.Context) error {
 	for {
-		pause, err := k.look(ctx)
+		pause, err := s.reconcile(ctx)
 		if err != nil && ctx.Err() == nil {
-			k.status.say(err.Error())
+			s.status.setDetail(err.Error())
 		}
 		if session.Sleep(ctx, pause) != nil {
 			return nil
@@ -64,116 +65,118 @@ func (k *Scheduler) Run(ctx context.Context) error {
 	}
 }
 
-// look is one look and one step. The error says what this server waits for.
-func (k *Scheduler) look(ctx context.Context) (time.Duration, error) {
-	turn, err := k.turns.Load()
+// reconcile advances the most urgent task by one step, and returns the delay before the next call. The
+// error explains what this server is waiting for.
+func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
+	turn, err := s.turns.Load()
 	if err != nil {
-		return upkeepIdle, err
+		return idleInterval, err
 	}
 	if turn.Task == "" {
-		k.liftStaleCordon(ctx)
+		s.liftStaleCordon(ctx)
 	}
-	for _, t := range k.Tasks {
+	for _, t := range s.Tasks {
 		if turn.Task != "" && turn.Task != t.kind() {
 			continue
 		}
 		if turn.Begun {
-			return BusyInterval, k.finish(ctx, t, turn, func() {})
+			return BusyInterval, s.finish(ctx, t, turn, func() {})
 		}
 		goal, err := t.due(ctx)
 		switch {
 		case turn.Task != "" && (err != nil || goal != turn.Goal):
-			return BusyInterval, k.giveBack(ctx)
+			return BusyInterval, s.releaseTurn(ctx)
 		case err != nil:
-			return upkeepIdle, err
+			return idleInterval, err
 		case goal != "":
-			return k.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal}, turn.Task != "")
+			return s.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal}, turn.Task != "")
 		}
 	}
-	k.status.set(ctx, "", "")
-	k.drainer.Forget()
-	return upkeepIdle, nil
+	s.status.set(ctx, "", "")
+	s.drainer.Forget()
+	return idleInterval, nil
 }
 
-// liftStaleCordon uncordons this node if muster cordoned it and it has no turn, which happens when
-// a restore brings back a node that was being drained. A cordon by a person stays, and so does that
+// liftStaleCordon uncordons this node if muster cordoned it and it has no turn, which happens when a
+// restore brings back a node that was being drained. It leaves an operator's cordon in place, and that
 // of a server that is leaving.
-func (k *Scheduler) liftStaleCordon(ctx context.Context) {
-	if own := k.Board.Read(); !own.Cordoned || own.Spared != "" || own.Phase != member.Ready {
+func (s *Scheduler) liftStaleCordon(ctx context.Context) {
+	if own := s.Board.Read(); !own.Cordoned || own.Spared != "" || own.Phase != member.Ready {
 		return
 	}
-	if _, err := k.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
-		k.Log.Debug("removing a stale cordon", "error", err)
+	if _, err := s.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+		s.Log.Debug("removing a stale cordon", "error", err)
 	}
 }
 
-// Approach claims the turn when it is free, and begins if it still is at a later look.
-func (k *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claimed bool) (time.Duration, error) {
+// Approach claims the turn if it is free. On a later call, if the turn is still granted, it drains the
+// node and starts the task.
+func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claimed bool) (time.Duration, error) {
 	state := member.UpkeepWaiting
 	if claimed {
 		state = member.UpkeepNext
 	}
-	k.status.set(ctx, turn.Task, state)
-	if err := k.drainer.Backoff(); err != nil && !claimed {
-		k.status.standBack(true)
-		return upkeepIdle, err
+	s.status.set(ctx, turn.Task, state)
+	if err := s.drainer.Backoff(); err != nil && !claimed {
+		s.status.setDeferred(true)
+		return idleInterval, err
 	}
-	switch v := k.verdict(ctx, t, claimed); {
+	switch v := s.requestTurn(ctx, t, claimed); {
 	case v.Yield && claimed:
-		return BusyInterval, cmp.Or(k.giveBack(ctx), errors.New(v.Why))
+		return BusyInterval, cmp.Or(s.releaseTurn(ctx), errors.New(v.Why))
 	case !v.Granted:
 		return turns.RetryDelay(v, claimed), errors.New(v.Why)
 	case !claimed:
 		err := t.Prepare(ctx, turn.Goal)
-		if k.status.standBack(err != nil && !k.IsControlPlane()); err != nil {
-			return upkeepIdle, err
+		if s.status.setDeferred(err != nil && !s.IsControlPlane()); err != nil {
+			return idleInterval, err
 		}
-		if err := k.turns.Save(turn); err != nil {
-			return upkeepIdle, err
+		if err := s.turns.Save(turn); err != nil {
+			return idleInterval, err
 		}
 		return 0, nil
 	}
-	if k.drains(turn.Task) {
-		switch state, err := k.drainer.Step(ctx, turn.Task); state {
+	if s.drains(turn.Task) {
+		switch state, err := s.drainer.Step(ctx, turn.Task); state {
 		case drain.Pending:
 			return BusyInterval, err
 		case drain.TimedOut:
-			return BusyInterval, errors.Join(err, k.giveBack(ctx))
+			return BusyInterval, errors.Join(err, s.releaseTurn(ctx))
 		}
 	}
 	if err := t.Prepare(ctx, turn.Goal); err != nil {
-		return BusyInterval, errors.Join(err, k.giveBack(ctx))
+		return BusyInterval, errors.Join(err, s.releaseTurn(ctx))
 	}
-	return BusyInterval, k.begin(ctx, t, turn)
+	return BusyInterval, s.begin(ctx, t, turn)
 }
 
-const upkeepErrand = "upkeep"
+const lockKind = "upkeep"
 
-// verdict says whether this server may go ahead with a task.
-func (k *Scheduler) verdict(ctx context.Context, t Task, claimed bool) agent.TurnReply {
-	own := k.Board.Read()
+// requestTurn reports whether this server may proceed with a task.
+func (s *Scheduler) requestTurn(ctx context.Context, t Task, claimed bool) agent.TurnReply {
+	own := s.Board.Read()
 	if own.Phase != member.Ready {
-		return agent.TurnReply{Why: own.Name + " is not ready", Yield: k.Now().Sub(own.Since) >= turns.YieldAfter}
+		return agent.TurnReply{Why: own.Name + " is not ready", Yield: s.Now().Sub(own.Since) >= turns.YieldAfter}
 	}
 	if own.Agent.State != "" && !own.Agent.Deferred && rollout.AgentProblem(own.Agent) == "" {
-		return agent.TurnReply{Why: "its agent is upgraded first", Yield: true}
+		return agent.TurnReply{Why: "waiting for this server's agent upgrade", Yield: true}
 	}
 	if own.Spared != "" {
-		return agent.TurnReply{Why: "it is leaving the cluster", Yield: true}
+		return agent.TurnReply{Why: "this server is leaving the cluster", Yield: true}
 	}
 	r := agent.TurnRequest{Task: t.kind(), Target: own.Upkeep.Ordered, Claimed: claimed}
 	if claimed {
-		r.ClaimedFor = k.Now().Sub(own.Upkeep.Since)
+		r.ClaimedFor = s.Now().Sub(own.Upkeep.Since)
 	}
-	v, unsafe := k.gate.Admit(ctx, r, spaceOf(t))
-	if unsafe && !k.IsControlPlane() { // what stops one control plane is a warning for the others
-		k.status.standBack(true)
+	v, unsafe := s.gate.Admit(ctx, r, spaceOf(t))
+	if unsafe && !s.IsControlPlane() { // a problem on one control plane should stop the others too
+		s.status.setDeferred(true)
 	}
 	return v
 }
 
-// spaceOf returns what a task writes. Every task needs the kubelet's disk to be below its eviction
-// thresholds.
+// spaceOf returns the disk space that a task needs. Every task needs the kubelet's disk to be below
+// its eviction thresholds.
 func spaceOf(t Task) turns.SpaceFunc {
 	if s, ok := t.(interface {
 		space(context.Context) (string, int64)
@@ -183,104 +186,106 @@ func spaceOf(t Task) turns.SpaceFunc {
 	return func(context.Context) (string, int64) { return layout.KubeletData, 0 }
 }
 
-// drains says whether pods leave first. On a control plane without ordinary pods an upgrade
-// would only move DNS, and the pods of the only server have nowhere to go.
-func (k *Scheduler) drains(t member.Task) bool {
-	carriesPods := !k.IsControlPlane() || k.Cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
-	return !k.server.Alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
+// drains reports whether the node is drained before a task. Draining a control plane without workloads
+// for an upgrade would only move DNS, and the pods of a single-server cluster have nowhere to go.
+func (s *Scheduler) drains(t member.Task) bool {
+	carriesPods := !s.IsControlPlane() || s.Cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
+	return !s.server.Alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
 }
 
-func (k *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err error) {
+func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err error) {
 	release := func() {}
-	if k.IsControlPlane() {
-		if release, err = k.ControlPlaneLock.Acquire(ctx, session.LockedTask{Kind: upkeepErrand, Text: "it begins", Waits: plan.WaitsForReady}); err != nil {
+	if s.IsControlPlane() {
+		if release, err = s.ControlPlaneLock.Acquire(ctx, session.LockedTask{Kind: lockKind, Text: "this task will start", Waits: plan.WaitsForReady}); err != nil {
 			return err
 		}
 		defer release()
 	}
-	if err := k.healthy(ctx); err != nil {
+	if err := s.healthy(ctx); err != nil {
 		return err
 	}
-	// Preparing may have taken half an hour.
-	if v := k.verdict(ctx, t, true); !v.Granted {
+	// Ask again: preparation may have taken half an hour.
+	if v := s.requestTurn(ctx, t, true); !v.Granted {
 		return errors.New(v.Why)
 	}
 	turn.Begun = true
-	if err := k.turns.Save(turn); err != nil {
+	if err := s.turns.Save(turn); err != nil {
 		return err
 	}
-	k.server.Report(ctx, turn.Task, string(turn.Task)+" begins", false)
-	return k.finish(ctx, t, turn, release)
+	s.server.Report(ctx, turn.Task, string(turn.Task)+" started", false)
+	return s.finish(ctx, t, turn, release)
 }
 
-// finish carries a task out, and gives the turn back once this server is healthy again.
-func (k *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release func()) error {
-	k.status.set(ctx, turn.Task, member.UpkeepRunning)
-	outcome, failed, err := k.insist(ctx, t, turn.Goal, release)
-	for _, step := range []func(context.Context) error{k.healthy, k.giveBack} {
+// finish executes a task, and releases the turn once this server is healthy again.
+func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release func()) error {
+	s.status.set(ctx, turn.Task, member.UpkeepRunning)
+	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
+	for _, step := range []func(context.Context) error{s.healthy, s.releaseTurn} {
 		if err == nil {
-			err = session.Retry(ctx, step, func(err error) { k.status.say(outcome + "; " + err.Error()) })
+			err = session.Retry(ctx, step, func(err error) { s.status.setDetail(outcome + "; " + err.Error()) })
 		}
 	}
 	if err == nil {
-		k.server.Report(ctx, turn.Task, outcome, failed)
+		s.server.Report(ctx, turn.Task, outcome, failed)
 	}
 	return err
 }
 
-// insist tries until the task is done. Between two attempts a control plane releases the turn to
-// join: it may be waiting for a member of etcd whose repair needs that.
-func (k *Scheduler) insist(ctx context.Context, t Task, goal string, release func()) (outcome string, failed bool, err error) {
-	if k.IsControlPlane() {
-		defer k.suspendIPs(ctx)()
+// executeWithRetry retries until the task is done. Between attempts a control plane releases the join
+// turn, because it may be waiting for an etcd member whose repair needs that turn.
+func (s *Scheduler) executeWithRetry(ctx context.Context, t Task, goal string, release func()) (outcome string, failed bool, err error) {
+	if s.IsControlPlane() {
+		defer s.suspendIPs(ctx)()
 	}
 	for {
-		end := k.ControlPlaneLock.Resume(ctx, upkeepErrand)
-		outcome, failed, err = t.carryOut(ctx, goal)
+		end := s.ControlPlaneLock.Resume(ctx, lockKind)
+		outcome, failed, err = t.execute(ctx, goal)
 		end()
 		if release(); err == nil || ctx.Err() != nil {
 			return outcome, failed, err
 		}
-		k.status.say(err.Error())
-		if err := session.Sleep(ctx, upkeepAgain); err != nil {
+		s.status.setDetail(err.Error())
+		if err := session.Sleep(ctx, taskRetryDelay); err != nil {
 			return "", false, err
 		}
 	}
 }
 
-// healthy is nil when this node is Ready and, as a control plane sees it, etcd has all its voters.
-func (k *Scheduler) healthy(ctx context.Context) error {
-	if node, err := k.kubernetes.NodeState(ctx, k.Self.Node.Name); err != nil || !node.Ready {
-		return cmp.Or(err, errors.New("its node is not Ready; journalctl -u kubelet says why"))
+// healthy returns nil if this node is Ready and, on a control plane, the API server is healthy and all
+// etcd members are voting.
+func (s *Scheduler) healthy(ctx context.Context) error {
+	if node, err := s.kubernetes.NodeState(ctx, s.Self.Node.Name); err != nil || !node.Ready {
+		return cmp.Or(err, errors.New("this node is not Ready; see journalctl -u kubelet"))
 	}
-	if !k.IsControlPlane() {
+	if !s.IsControlPlane() {
 		return nil
 	}
-	members, err := k.kubernetes.EtcdMembers(ctx)
-	return cmp.Or(err, plan.AllVote(members), k.kubernetes.Healthy(ctx))
+	members, err := s.kubernetes.EtcdMembers(ctx)
+	return cmp.Or(err, plan.AllVote(members), s.kubernetes.Healthy(ctx))
 }
 
-// giveBack lets the node take pods again, and ends the turn.
-func (k *Scheduler) giveBack(ctx context.Context) error {
-	if k.Board.Read().Spared == "" { // a scale-down drains under the same cordon
-		if _, err := k.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
-			return fmt.Errorf("uncordoning its node: %w", err)
+// releaseTurn uncordons the node and ends the turn.
+func (s *Scheduler) releaseTurn(ctx context.Context) error {
+	if s.Board.Read().Spared == "" { // a scale-down drains under the same cordon
+		if _, err := s.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
+			return fmt.Errorf("uncordoning this node: %w", err)
 		}
 	}
-	k.drainer.Reset()
-	return k.turns.Save(seam.Turn{})
+	s.drainer.Reset()
+	return s.turns.Save(seam.Turn{})
 }
 
-// upkeepStatus tells how this server's upkeep stands. Other servers decide by it.
+// upkeepStatus publishes this server's upkeep state, on which other servers base their decisions.
 type upkeepStatus struct {
 	*session.Session
 	upgrades seam.Upgrades
 }
 
-// set changes all at once: who sees the order and no task takes this server to be upgraded.
+// set updates all fields atomically: a reader that saw the ordered version without a task would
+// conclude that this server is already upgraded.
 func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
 	next := member.UpkeepStatus{Task: t, State: state, Coordinated: true}
-	next.Kubelet, next.APIServer, _ = u.upgrades.Versions(ctx) // the upgrade says why there are none
+	next.Kubelet, next.APIServer, _ = u.upgrades.Versions(ctx) // the upgrade task reports this error
 	if order, ordered := plan.UpgradeOf(u.Cluster); ordered {
 		next.Ordered = order.Version
 	}
@@ -296,15 +301,15 @@ func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
 	}
 }
 
-// standBack lets later servers go first while this one cannot begin.
-func (u *upkeepStatus) standBack(deferred bool) {
+// setDeferred lets later servers go first while this one cannot start.
+func (u *upkeepStatus) setDeferred(deferred bool) {
 	if deferred != u.Board.Read().Upkeep.Deferred {
 		u.Board.Update(func(s *member.Status) { s.Upkeep.Deferred = deferred })
 	}
 }
 
-// say says what it does, or waits for.
-func (u *upkeepStatus) say(text string) {
+// setDetail reports what the task is doing or waiting for.
+func (u *upkeepStatus) setDetail(text string) {
 	was := u.Board.Read().Upkeep
 	u.Board.Update(func(s *member.Status) { s.Upkeep.Detail = text })
 	if !session.EqualIgnoringTimes(was.Detail, text) {

@@ -12,17 +12,17 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-var errSaving = errors.New("is saving etcd")
+var errSaving = errors.New("is saving an etcd snapshot")
 
-// askControlPlanes returns the answers of the other control planes that answer.
-func (k *Snapshotter) askControlPlanes(ctx context.Context, rows []member.Member) []session.Reply {
+// queryControlPlanes returns the status of the other control planes that respond.
+func (s *Snapshotter) queryControlPlanes(ctx context.Context, rows []member.Member) []session.Reply {
 	var peers []seam.Peer
 	for _, m := range session.ControlPlanes(rows) {
-		if m.Inst != k.Self.Inst {
+		if m.Inst != s.Self.Inst {
 			peers = append(peers, seam.Peer{Inst: m.Inst, Address: m.Address})
 		}
 	}
-	return slices.DeleteFunc(k.Query(ctx, peers), func(a session.Reply) bool { return a.Err != nil })
+	return slices.DeleteFunc(s.Query(ctx, peers), func(a session.Reply) bool { return a.Err != nil })
 }
 
 // savingNow wraps errSaving if another control plane is saving a snapshot.
@@ -35,8 +35,8 @@ func savingNow(others []session.Reply) error {
 	return nil
 }
 
-// snapshotClock is an error if most control planes are far ahead of this one's clock, or most
-// are far behind it. That is never true of all of them, so one always saves.
+// snapshotClock returns an error if most control planes are far ahead of this server's clock, or most
+// are far behind it. This cannot hold for every control plane, so at least one can always save.
 func snapshotClock(others []session.Reply) error {
 	var ahead, behind int
 	for _, o := range others {
@@ -50,6 +50,6 @@ func snapshotClock(others []session.Reply) error {
 	if 2*max(ahead, behind) <= len(others)+1 {
 		return nil
 	}
-	return fmt.Errorf("this server's clock differs from most control planes by more than %d minutes, which misdates snapshots; fix NTP, or run timedatectl set-time",
+	return fmt.Errorf("this server's clock differs from most control planes by more than %d minutes, so snapshots would have wrong timestamps; fix NTP, or run timedatectl set-time",
 		member.SnapshotClockTolerance/time.Minute)
 }

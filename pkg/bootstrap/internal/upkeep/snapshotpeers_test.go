@@ -10,7 +10,7 @@ import (
 
 func TestOneClockAlwaysSaves(t *testing.T) {
 	for _, row := range []struct {
-		hours   []time.Duration // that the others are ahead
+		hours   []time.Duration // how far ahead the other clocks are
 		refused bool
 	}{{nil, false}, {[]time.Duration{9}, false}, {[]time.Duration{0, 9}, false}, {[]time.Duration{-9, 9}, false}, {[]time.Duration{5, 9}, true}, {[]time.Duration{-9, -9, -9, 0}, true}} {
 		var others []session.Reply

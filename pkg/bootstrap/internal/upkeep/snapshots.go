@@ -16,20 +16,20 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Times of snapshots.
+// Snapshot timing.
 const (
-	FirstSnapshotDelay    = 10 * time.Minute // after an agent's start: a cluster that forms has other work
-	SnapshotCheckInterval = 2 * time.Minute  // between two looks, at most
+	FirstSnapshotDelay    = 10 * time.Minute // after the agent starts: a forming cluster has other work to do
+	SnapshotCheckInterval = 2 * time.Minute  // the maximum time between checks
 	// SnapshotTimeout bounds each step for a small database: saving it, one copy, a test restore.
 	// Larger ones get more.
-	SnapshotTimeout  = 30 * time.Minute
-	testRestoreEvery = 7 * 24 * time.Hour
+	SnapshotTimeout     = 30 * time.Minute
+	testRestoreInterval = 7 * 24 * time.Hour
 )
 
-// timeoutFor bounds one step that moves so many bytes. etcdsize.Timeout is too short for it:
-// paced writes leave a slow disk idle half of the time, and copies cross the network.
+// timeoutFor bounds one step that transfers size bytes. etcdsize.Timeout is too short for this: paced
+// writes leave a slow disk idle half of the time, and copies cross the network.
 func timeoutFor(size int64) time.Duration {
-	const slowest = 1 << 20 // bytes a second
+	const slowest = 1 << 20 // bytes per second
 	return SnapshotTimeout + time.Duration(size/slowest)*time.Second
 }
 
@@ -37,219 +37,220 @@ func timeoutFor(size int64) time.Duration {
 type databaseSizer interface{ DatabaseSize() int64 }
 
 // databaseTimeout bounds one step that moves the whole database.
-func (k *Snapshotter) databaseTimeout() time.Duration {
-	if s, ok := k.store.(databaseSizer); ok {
-		return timeoutFor(s.DatabaseSize())
+func (s *Snapshotter) databaseTimeout() time.Duration {
+	if sizer, ok := s.store.(databaseSizer); ok {
+		return timeoutFor(sizer.DatabaseSize())
 	}
 	return SnapshotTimeout
 }
 
-// Snapshotter saves etcd on control planes, and has other servers keep copies.
+// Snapshotter saves etcd snapshots on control planes, and copies them to other servers.
 type Snapshotter struct {
 	*session.Session
 	store   seam.Snapshots
 	etcd    seam.EtcdData
-	quorum  upkeepHealth
+	quorum  healthChecker
 	server  *turns.Service
-	servers func(context.Context) []member.Status // as status has them
+	servers func(context.Context) []member.Status // the status of all servers
 
-	mu     sync.Mutex // one saves, tests or copies at a time
-	looks  int        // in a row at which one was due
-	tested string     // sha256 of the last that was
-	failed error      // of that test
-	copied string     // sha256 of the last that has all its copies
+	mu        sync.Mutex // serialises saving, testing and copying
+	dueChecks int        // consecutive checks at which a snapshot was due
+	tested    string     // sha256 of the last snapshot that was test-restored
+	testErr   error      // the result of that test
+	copied    string     // sha256 of the last snapshot that has all its copies
 
-	lookErr, uploadErr error // guarded by the board
+	checkErr, uploadErr error // guarded by the board
 }
 
-// Run saves etcd whenever no control plane has a recent snapshot.
-func (k *Snapshotter) Run(ctx context.Context) error {
-	k.Publish()
-	if !k.IsControlPlane() {
+// Run saves a snapshot whenever no control plane has a recent one.
+func (s *Snapshotter) Run(ctx context.Context) error {
+	s.Publish()
+	if !s.IsControlPlane() {
 		return nil
 	}
-	every := k.Cluster.Spec.Upkeep.Snapshots.WithDefaults().Every
+	every := s.Cluster.Spec.Upkeep.Snapshots.WithDefaults().Every
 	repeat := func(last *error, do func() error) {
 		for pause := min(every/4, FirstSnapshotDelay); session.Sleep(ctx, pause) == nil; pause = min(every/10, SnapshotCheckInterval) {
 			if err := do(); ctx.Err() == nil {
-				k.note(last, err)
+				s.recordResult(last, err)
 			}
 		}
 	}
-	var uploads sync.WaitGroup // side by side: a slow upload must not delay the next snapshot
-	uploads.Go(func() { repeat(&k.uploadErr, func() error { return k.store.Upload(ctx, k.Self.Node.Name) }) })
-	repeat(&k.lookErr, func() error { return k.look(ctx, every) })
+	var uploads sync.WaitGroup // concurrent: a slow upload must not delay the next snapshot
+	uploads.Go(func() { repeat(&s.uploadErr, func() error { return s.store.Upload(ctx, s.Self.Node.Name) }) })
+	repeat(&s.checkErr, func() error { return s.reconcile(ctx, every) })
 	uploads.Wait()
 	return nil
 }
 
-// note shows the outcome of a look or an upload in the status, and logs it if it is a new error.
-func (k *Snapshotter) note(last *error, err error) {
+// recordResult shows the result of a check or an upload in the status, and logs new errors.
+func (s *Snapshotter) recordResult(last *error, err error) {
 	var before error
-	now := k.Now()
-	k.Board.Update(func(s *member.Status) {
+	now := s.Now()
+	s.Board.Update(func(st *member.Status) {
 		before, *last = *last, err
-		s.Snapshots.Problem = ""
-		if both := errors.Join(k.lookErr, k.uploadErr); both != nil {
-			s.Snapshots.Problem = both.Error()
+		st.Snapshots.Problem = ""
+		if both := errors.Join(s.checkErr, s.uploadErr); both != nil {
+			st.Snapshots.Problem = both.Error()
 		}
-		if k.uploadErr == nil {
-			s.Snapshots.UploadFailingSince = time.Time{}
-		} else if s.Snapshots.UploadFailingSince.IsZero() {
-			s.Snapshots.UploadFailingSince = now
+		if s.uploadErr == nil {
+			st.Snapshots.UploadFailingSince = time.Time{}
+		} else if st.Snapshots.UploadFailingSince.IsZero() {
+			st.Snapshots.UploadFailingSince = now
 		}
 	})
 	if err != nil && (before == nil || !session.EqualIgnoringTimes(err.Error(), before.Error())) {
-		k.Log.Warn("snapshot", "error", err)
+		s.Log.Warn("snapshot", "error", err)
 	}
-	k.Publish()
+	s.Publish()
 }
 
-// look saves etcd if that is due, and makes up for what the newest snapshot lacks. Nobody is
-// elected for it: each control plane waits two looks longer than the one before, etcd's leader
-// longest, and all wait while one is saving.
-func (k *Snapshotter) look(ctx context.Context, every time.Duration) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	rows := k.ListMembers(ctx)
-	// In this order, a save that ends meanwhile is seen by one of the two.
-	saving := savingNow(k.askControlPlanes(ctx, rows))
-	newest := k.Newest(ctx, rows)
+// reconcile saves a snapshot if one is due, and completes the copies and the test restore of the
+// newest one. There is no election: each control plane waits two checks longer than the previous one,
+// the etcd leader waits longest, and all wait while one is saving.
+func (s *Snapshotter) reconcile(ctx context.Context, every time.Duration) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rows := s.ListMembers(ctx)
+	// In this order, a save that finishes in between is seen by one of the two calls.
+	saving := savingNow(s.queryControlPlanes(ctx, rows))
+	newest := s.Newest(ctx, rows)
 	switch {
-	case k.Now().Sub(newest.Time) < every:
-		k.looks = 0
+	case s.Now().Sub(newest.Time) < every:
+		s.dueChecks = 0
 	case saving == nil:
-		if k.looks++; k.looks <= 2*k.rank(ctx, rows) {
+		if s.dueChecks++; s.dueChecks <= 2*s.rank(ctx, rows) {
 			break
 		}
 		var err error
-		if newest, err = k.saveAlone(ctx, rows, newest); errors.Is(err, errSaving) {
-			k.looks = 0 // both may have given way, so the ranks decide again
+		if newest, err = s.saveExclusive(ctx, rows, newest); errors.Is(err, errSaving) {
+			s.dueChecks = 0 // both may have yielded, so the ranks decide again
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	if newest.By != k.Self.Node.Name || !slices.ContainsFunc(k.store.List(), func(s member.Snapshot) bool { return s.SHA256 == newest.SHA256 }) {
+	if newest.By != s.Self.Node.Name || !slices.ContainsFunc(s.store.List(), func(stored member.Snapshot) bool { return stored.SHA256 == newest.SHA256 }) {
 		return nil
 	}
-	return errors.Join(k.spread(ctx, newest, rows), k.test(ctx, newest), divergence(newest))
+	return errors.Join(s.replicate(ctx, newest, rows), s.testRestore(ctx, newest), divergence(newest))
 }
 
-func (k *Snapshotter) rank(ctx context.Context, rows []member.Member) int {
-	planes := session.MemberNames(rows, member.ControlPlane)
-	if len(planes) > 1 && k.etcd.Leads(ctx) {
-		return len(planes)
+func (s *Snapshotter) rank(ctx context.Context, rows []member.Member) int {
+	controlPlanes := session.MemberNames(rows, member.ControlPlane)
+	if len(controlPlanes) > 1 && s.etcd.Leads(ctx) {
+		return len(controlPlanes)
 	}
-	return slices.Index(planes, k.Self.Node.Name)
+	return slices.Index(controlPlanes, s.Self.Node.Name)
 }
 
-// Newest is the newest snapshot on any control plane, with the last test restore of any. A date
-// in the future would keep all others from being made or tested, and does not count.
-func (k *Snapshotter) Newest(ctx context.Context, rows []member.Member) (newest member.Snapshot) {
-	all, _ := k.listOn(ctx, session.ControlPlanes(rows))
-	now := k.Now()
+// Newest returns the newest snapshot on any control plane, with the time of the last test restore of
+// any snapshot. Future timestamps are ignored, because they would prevent further snapshots and tests.
+func (s *Snapshotter) Newest(ctx context.Context, rows []member.Member) (newest member.Snapshot) {
+	all, _ := s.listOn(ctx, session.ControlPlanes(rows))
+	now := s.Now()
 	var restored time.Time
-	for _, one := range all {
-		if one.InFuture(now) {
+	for _, snapshot := range all {
+		if snapshot.InFuture(now) {
 			continue
 		}
 		if newest.Time.IsZero() {
-			newest = one.Snapshot
+			newest = snapshot.Snapshot
 		}
-		if one.Restored.After(restored) && one.Restored.Before(now.Add(member.SnapshotClockTolerance)) {
-			restored = one.Restored
+		if snapshot.Restored.After(restored) && snapshot.Restored.Before(now.Add(member.SnapshotClockTolerance)) {
+			restored = snapshot.Restored
 		}
 	}
 	newest.Restored = restored
 	return newest
 }
 
-// current is nil when this member has what the majority has. One that is cut off would save the
-// same old data for ever, and keep the others from saving.
-func (k *Snapshotter) current(ctx context.Context) error {
+// checkQuorum returns nil if this etcd member is up to date with the majority. A partitioned member
+// would save the same stale data forever, and keep the others from saving.
+func (s *Snapshotter) checkQuorum(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, SnapshotCheckInterval)
 	defer cancel()
-	if _, err := k.quorum.EtcdHas(ctx, k.Self.Node.Name, k.Self.Node.Private); err != nil {
-		return fmt.Errorf("this server's etcd reaches no majority, so only bootstrap snapshot saves it: %w", err)
+	if _, err := s.quorum.EtcdHas(ctx, s.Self.Node.Name, s.Self.Node.Private); err != nil {
+		return fmt.Errorf("this server's etcd member has no quorum, so automatic snapshots are paused (bootstrap snapshot still works): %w", err)
 	}
 	return nil
 }
 
-// saveAlone saves etcd unless this member or this clock is in doubt, or another control plane is saving.
-func (k *Snapshotter) saveAlone(ctx context.Context, rows []member.Member, former member.Snapshot) (member.Snapshot, error) {
-	if err := k.current(ctx); err != nil {
+// saveExclusive saves a snapshot unless this member lacks a quorum, this server's clock is off, or
+// another control plane is saving.
+func (s *Snapshotter) saveExclusive(ctx context.Context, rows []member.Member, previous member.Snapshot) (member.Snapshot, error) {
+	if err := s.checkQuorum(ctx); err != nil {
 		return member.Snapshot{}, err
 	}
-	defer k.announce()() // before asking: of two that begin together, at least one sees the other
-	others := k.askControlPlanes(ctx, rows)
+	defer s.markSaving()() // before the query: if two start together, at least one sees the other
+	others := s.queryControlPlanes(ctx, rows)
 	if err := savingNow(others); err != nil {
 		return member.Snapshot{}, err
 	}
 	if err := snapshotClock(others); err != nil {
-		return member.Snapshot{}, fmt.Errorf("not saving etcd here: %w", err)
+		return member.Snapshot{}, fmt.Errorf("not saving an etcd snapshot on this server: %w", err)
 	}
-	return k.save(ctx, former)
+	return s.save(ctx, previous)
 }
 
-// announce shows that this server is saving, until done is called.
-func (k *Snapshotter) announce() (done func()) {
-	k.Board.Update(func(s *member.Status) { s.Snapshots.Saving = true })
-	return func() { k.Board.Update(func(s *member.Status) { s.Snapshots.Saving = false }) }
+// markSaving shows in the status that this server is saving, until done is called.
+func (s *Snapshotter) markSaving() (done func()) {
+	s.Board.Update(func(st *member.Status) { st.Snapshots.Saving = true })
+	return func() { s.Board.Update(func(st *member.Status) { st.Snapshots.Saving = false }) }
 }
 
-func (k *Snapshotter) save(ctx context.Context, former member.Snapshot) (member.Snapshot, error) {
-	ctx, cancel := context.WithTimeout(ctx, k.databaseTimeout())
+func (s *Snapshotter) save(ctx context.Context, previous member.Snapshot) (member.Snapshot, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.databaseTimeout())
 	defer cancel()
-	one, err := k.store.Save(ctx, k.Self.Node.Name, former.Restored)
+	snapshot, err := s.store.Save(ctx, s.Self.Node.Name, previous.Restored)
 	if err != nil {
-		return one, fmt.Errorf("saving etcd: %w", err)
+		return snapshot, fmt.Errorf("saving an etcd snapshot: %w", err)
 	}
-	k.Publish()
-	k.server.Report(ctx, member.TaskSnapshot, fmt.Sprintf("saved %s, revision %d", one.Name(), one.Revision), false)
-	return one, nil
+	s.Publish()
+	s.server.Report(ctx, member.TaskSnapshot, fmt.Sprintf("saved %s, revision %d", snapshot.Name(), snapshot.Revision), false)
+	return snapshot, nil
 }
 
-// test restores a snapshot now and then, each one once at most.
-func (k *Snapshotter) test(ctx context.Context, one member.Snapshot) error {
-	if k.Now().Sub(one.Restored) < testRestoreEvery {
+// testRestore restores a snapshot as a test if one is due. Each snapshot is tested at most once.
+func (s *Snapshotter) testRestore(ctx context.Context, snapshot member.Snapshot) error {
+	if s.Now().Sub(snapshot.Restored) < testRestoreInterval {
 		return nil
 	}
-	if k.tested != one.SHA256 {
-		ctx, cancel := context.WithTimeout(ctx, k.databaseTimeout())
+	if s.tested != snapshot.SHA256 {
+		ctx, cancel := context.WithTimeout(ctx, s.databaseTimeout())
 		defer cancel()
-		k.tested, k.failed = one.SHA256, k.store.TestRestore(ctx, one)
+		s.tested, s.testErr = snapshot.SHA256, s.store.TestRestore(ctx, snapshot)
 	}
-	if k.failed != nil {
-		return fmt.Errorf("the test restore of %s failed: %w", one.Name(), k.failed)
+	if s.testErr != nil {
+		return fmt.Errorf("the test restore of %s failed: %w", snapshot.Name(), s.testErr)
 	}
 	return nil
 }
 
-func divergence(one member.Snapshot) error {
-	if len(one.Divergent) == 0 {
+func divergence(snapshot member.Snapshot) error {
+	if len(snapshot.Divergent) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the etcd of %s has other data than that of %s: docs/runbook.md, \"etcd has lost its data\"", session.JoinNames(one.Divergent), one.By)
+	return fmt.Errorf("the etcd data on %s differs from the data on %s; see docs/runbook.md, \"etcd has lost its data\"", session.JoinNames(snapshot.Divergent), snapshot.By)
 }
 
-// spread has further servers fetch a snapshot; in the place of one that cannot, the next.
-func (k *Snapshotter) spread(ctx context.Context, one member.Snapshot, rows []member.Member) error {
-	if k.copied == one.SHA256 {
+// replicate has other servers fetch a snapshot. If one fails, the next candidate takes its place.
+func (s *Snapshotter) replicate(ctx context.Context, snapshot member.Snapshot, rows []member.Member) error {
+	if s.copied == snapshot.SHA256 {
 		return nil
 	}
 	if len(rows) == 0 {
-		return fmt.Errorf("%s is on this server only: %w", one.Name(), session.ErrMembersUnknown)
+		return fmt.Errorf("%s is stored only on this server: %w", snapshot.Name(), session.ErrMembersUnknown)
 	}
-	holders := snapshotHolders(rows, k.Self.Inst)
-	missing := min(len(holders), k.Cluster.Spec.Upkeep.Snapshots.WithDefaults().Copies)
+	holders := snapshotHolders(rows, s.Self.Inst)
+	missing := min(len(holders), s.Cluster.Spec.Upkeep.Snapshots.WithDefaults().Copies)
 	var failures []string
 	for _, m := range holders {
 		if missing == 0 {
 			break
 		}
-		ctx, cancel := context.WithTimeout(ctx, timeoutFor(one.Size))
-		_, err := k.Fabric.Calls.Snapshots(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.SnapshotsRequest{Copy: &one})
+		ctx, cancel := context.WithTimeout(ctx, timeoutFor(snapshot.Size))
+		_, err := s.Fabric.Calls.Snapshots(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.SnapshotsRequest{Copy: &snapshot})
 		if cancel(); err != nil {
 			failures = append(failures, m.Name+": "+err.Error())
 			continue
@@ -257,14 +258,14 @@ func (k *Snapshotter) spread(ctx context.Context, one member.Snapshot, rows []me
 		missing--
 	}
 	if missing > 0 {
-		return fmt.Errorf("%s lacks %d of its copies, which are sent later: %s", one.Name(), missing, session.JoinNames(failures))
+		return fmt.Errorf("%s is missing %d of its copies, which will be retried: %s", snapshot.Name(), missing, session.JoinNames(failures))
 	}
-	k.copied = one.SHA256
+	s.copied = snapshot.SHA256
 	return nil
 }
 
-// snapshotHolders are the servers to ask for a copy, in order: one worker, whose copy outlives
-// all control planes, then those, then the other workers.
+// snapshotHolders returns the candidates for a copy, in order: one worker, whose copy survives the
+// loss of all control planes, then the control planes, then the other workers.
 func snapshotHolders(rows []member.Member, self string) []member.Member {
 	rows = slices.DeleteFunc(slices.Clone(rows), func(m member.Member) bool { return m.Inst == self || m.HW == member.UnknownHW })
 	slices.SortFunc(rows, func(a, b member.Member) int { return Order(member.Status{Member: a}, member.Status{Member: b}) })
@@ -274,66 +275,66 @@ func snapshotHolders(rows []member.Member, self string) []member.Member {
 	return rows
 }
 
-// EnsureFresh is nil when there is a snapshot of all members' data that is not older than within. This
-// control plane makes one where there is none.
-func (k *Snapshotter) EnsureFresh(ctx context.Context, within time.Duration) error {
-	vote, err := k.Fabric.Restore.State()
+// EnsureFresh returns nil if there is a snapshot younger than within, and no etcd member diverges from
+// it. If there is none, this control plane saves one.
+func (s *Snapshotter) EnsureFresh(ctx context.Context, within time.Duration) error {
+	vote, err := s.Fabric.Restore.State()
 	if err != nil {
 		return err
 	}
-	recent := func(s member.Snapshot) bool { // one from before a restore has other data
-		return k.Now().Sub(s.Time) < within && s.Revision >= vote.Life.Revision()
+	recent := func(snap member.Snapshot) bool { // a snapshot from before a restore has different data
+		return s.Now().Sub(snap.Time) < within && snap.Revision >= vote.Life.Revision()
 	}
-	rows := k.ListMembers(ctx)
-	newest := k.Newest(ctx, rows)
+	rows := s.ListMembers(ctx)
+	newest := s.Newest(ctx, rows)
 	if recent(newest) {
 		return divergence(newest)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for {
-		if newest = k.Newest(ctx, rows); recent(newest) { // saved while this one waited
+		if newest = s.Newest(ctx, rows); recent(newest) { // saved while waiting for the lock
 			return divergence(newest)
 		}
-		one, err := k.saveAlone(ctx, rows, newest)
+		snapshot, err := s.saveExclusive(ctx, rows, newest)
 		if err == nil {
-			_ = k.spread(ctx, one, rows) // the next look tries again, and reports what is missing
-			return divergence(one)
+			_ = s.replicate(ctx, snapshot, rows) // the next check retries, and reports missing copies
+			return divergence(snapshot)
 		}
-		// By rank, so that two that gave way to each other do not meet again.
-		if !errors.Is(err, errSaving) || session.Sleep(ctx, time.Duration(k.rank(ctx, rows)+2)*5*time.Second) != nil {
+		// Back off by rank, so that two servers that yielded to each other do not collide again.
+		if !errors.Is(err, errSaving) || session.Sleep(ctx, time.Duration(s.rank(ctx, rows)+2)*5*time.Second) != nil {
 			return err
 		}
 	}
 }
 
-// SaveSnapshot saves etcd now, with or without a majority. lacks is a sentence about what did
-// not keep it from being saved.
-func (k *Snapshotter) SaveSnapshot(ctx context.Context) (one member.Snapshot, lacks string, err error) {
-	if !k.Connected.Load() || !k.IsControlPlane() {
-		return one, "", fmt.Errorf("%w: this server has no etcd; run it on a control plane", agent.ErrRefused)
+// SaveSnapshot saves a snapshot now, with or without a quorum. warning describes problems that did not
+// prevent the save.
+func (s *Snapshotter) SaveSnapshot(ctx context.Context) (snapshot member.Snapshot, warning string, err error) {
+	if !s.Connected.Load() || !s.IsControlPlane() {
+		return snapshot, "", fmt.Errorf("%w: this server does not run etcd; run this command on a control plane", agent.ErrRefused)
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	rows := k.ListMembers(ctx)
-	done := k.announce()
-	one, err = k.save(ctx, k.Newest(ctx, rows))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	rows := s.ListMembers(ctx)
+	done := s.markSaving()
+	snapshot, err = s.save(ctx, s.Newest(ctx, rows))
 	if done(); err != nil {
-		return one, "", err
+		return snapshot, "", err
 	}
-	if err := errors.Join(k.spread(ctx, one, rows), divergence(one), snapshotClock(k.askControlPlanes(ctx, rows))); err != nil {
-		lacks = err.Error()
+	if err := errors.Join(s.replicate(ctx, snapshot, rows), divergence(snapshot), snapshotClock(s.queryControlPlanes(ctx, rows))); err != nil {
+		warning = err.Error()
 	}
-	return one, lacks, nil
+	return snapshot, warning, nil
 }
 
-// Publish shows the newest snapshot on this server in its status. One from the future would hide
-// that the others are getting old.
-func (k *Snapshotter) Publish() {
-	now := k.Now()
-	list := slices.DeleteFunc(k.store.List(), func(s member.Snapshot) bool { return s.InFuture(now) })
+// Publish shows the newest snapshot on this server in its status. Snapshots with future timestamps are
+// skipped, because they would hide that the others are getting old.
+func (s *Snapshotter) Publish() {
+	now := s.Now()
+	list := slices.DeleteFunc(s.store.List(), func(snap member.Snapshot) bool { return snap.InFuture(now) })
 	newest := append(list, member.Snapshot{})[0]
-	k.Board.Update(func(s *member.Status) { s.Snapshots.Newest = newest })
+	s.Board.Update(func(st *member.Status) { st.Snapshots.Newest = newest })
 }
 
 // Order puts control planes first, then sorts by name.

@@ -15,7 +15,7 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// kubernetesUpgrade is the task of running the version that the cluster's spec orders.
+// kubernetesUpgrade is the task of upgrading to the Kubernetes version in the cluster's spec.
 type kubernetesUpgrade struct {
 	*session.Session
 	status    *upkeepStatus
@@ -23,12 +23,12 @@ type kubernetesUpgrade struct {
 	upgrades  seam.Upgrades
 	snapshots *Snapshotter
 	renewer   *CertificateRenewer
-	fetched   bool // another order starts another run of the agent
+	fetched   bool // never reset: a different version restarts the agent
 }
 
 func (*kubernetesUpgrade) kind() member.Task { return member.TaskUpgrade }
 
-// space is what kubeadm writes.
+// space covers the files that kubeadm writes.
 func (u *kubernetesUpgrade) space(context.Context) (path string, bytes int64) {
 	if s, ok := u.upgrades.(interface{ SpaceNeeded() (string, int64) }); ok {
 		return s.SpaceNeeded()
@@ -36,8 +36,8 @@ func (u *kubernetesUpgrade) space(context.Context) (path string, bytes int64) {
 	return layout.KubeletData, 0
 }
 
-// MustChange says whether a program of some version has to become the ordered one. An order
-// outlives its day, so a newer one that a person installed stays.
+// MustChange reports whether a binary of version runs must be replaced with the version in the spec.
+// The spec may be out of date, so a newer version that an operator installed is kept.
 func MustChange(runs string, c cluster.Cluster, last plan.UpgradeState) bool {
 	is, known := plan.ParseVersion(runs)
 	to, _ := plan.ParseVersion(c.Spec.Kubernetes.Version)
@@ -53,7 +53,7 @@ func (u *kubernetesUpgrade) due(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case !ordered || !MustChange(kubelet, u.Cluster, last) && !MustChange(apiServer, u.Cluster, last):
-		if last.Stage == plan.UpgradeReturned { // that version may be ordered again
+		if last.Stage == plan.UpgradeReturned { // allow that version to be applied again
 			err = u.upgrades.Forget()
 		}
 		return "", err
@@ -78,23 +78,23 @@ func (u *kubernetesUpgrade) Prepare(ctx context.Context, version string) error {
 	if err != nil || !u.IsControlPlane() {
 		return err
 	}
-	if u.renewer.due() { // kubeadm reads admin.conf once, and fails if that ends while it runs
-		return errors.New("its certificates are renewed first")
+	if u.renewer.due() { // kubeadm reads admin.conf once, and fails if it expires during the upgrade
+		return errors.New("waiting for this server's certificates to be renewed")
 	}
 	if err := u.snapshots.EnsureFresh(ctx, 10*time.Minute); err != nil {
-		return fmt.Errorf("it needs a fresh snapshot of etcd: %w", err)
+		return fmt.Errorf("a recent etcd snapshot is required: %w", err)
 	}
 	return nil
 }
 
 var upgradeStages = map[plan.UpgradeStage]string{
-	plan.UpgradeKubeadm: "kubeadm upgrade runs; journalctl -u kubeadm-upgrade shows how far",
-	plan.UpgradeKubelet: "the new kubelet is on trial, and has to stay Ready for a minute",
-	plan.UpgradeFinish:  "it cleans up; a control plane whose etcd was upgraded restarts that once more",
-	plan.UpgradeBack:    "it is being rolled back",
+	plan.UpgradeKubeadm: "running kubeadm upgrade (see journalctl -u kubeadm-upgrade)",
+	plan.UpgradeKubelet: "the new kubelet is in its trial period, and must stay Ready for one minute",
+	plan.UpgradeFinish:  "cleaning up; if etcd was upgraded on this server, it restarts once more",
+	plan.UpgradeBack:    "rolling back",
 }
 
-func (u *kubernetesUpgrade) carryOut(ctx context.Context, version string) (string, bool, error) {
+func (u *kubernetesUpgrade) execute(ctx context.Context, version string) (string, bool, error) {
 	for {
 		last, err := u.upgrades.Last()
 		switch {
@@ -106,7 +106,7 @@ func (u *kubernetesUpgrade) carryOut(ctx context.Context, version string) (strin
 		case last.Stage == plan.UpgradeReturned:
 			return fmt.Sprintf("rolled back from %s: %s", last.To, last.Why), true, nil
 		default:
-			u.status.say(upgradeStages[last.Stage])
+			u.status.setDetail(upgradeStages[last.Stage])
 			err = u.upgrades.GoOn(ctx, u.Self.Node)
 		}
 		if err != nil {

@@ -12,25 +12,25 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// Deps are what checking and storing a new revision need.
+// Deps are the dependencies of this package.
 type Deps struct {
 	Revisions  seam.Revisions
 	Assigner   seam.Assigner
-	Kubernetes applyAPI
+	Kubernetes kubernetesAPI
 	Spec       *rollout.SpecState
 	Servers    func(context.Context) []member.Status
 }
 
-// applyAPI is what a dry run reads from Kubernetes.
-type applyAPI interface {
+// kubernetesAPI is what a dry run reads from Kubernetes.
+type kubernetesAPI interface {
 	drain.PodLister
 	DeprecatedAPIs(ctx context.Context, server netip.Addr) ([]plan.DeprecatedAPI, error)
 }
 
-// New returns the server of bootstrap apply.
-func New(s *session.Session, d Deps) *applier {
-	return &applier{
-		Session: s, revisions: d.Revisions, known: d.Spec, assigner: d.Assigner,
-		outlook: upgradeOutlook{Session: s, servers: d.Servers, apis: d.Kubernetes},
+// New returns an Applier.
+func New(s *session.Session, d Deps) *Applier {
+	return &Applier{
+		Session: s, revisions: d.Revisions, state: d.Spec, assigner: d.Assigner,
+		planner: upgradePlanner{Session: s, servers: d.Servers, kubernetes: d.Kubernetes},
 	}
 }

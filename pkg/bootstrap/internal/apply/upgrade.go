@@ -18,16 +18,16 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// UpgradeOrder is an upgrade of Kubernetes that a revision orders.
+// UpgradeOrder is a Kubernetes upgrade that a revision starts.
 type UpgradeOrder struct {
 	From    string   `json:"from"`
 	To      string   `json:"to"`
-	Servers []string `json:"servers"` // in the order in which they are upgraded
+	Servers []string `json:"servers"` // in upgrade order
 }
 
-// Orders says whether a spec, compared with the one before, orders another version of
-// Kubernetes than the cluster runs. An older one that stood there before is none: somebody
-// upgraded by hand, and the file was not changed.
+// Orders reports whether spec is, compared with its predecessor was, requests a Kubernetes version
+// other than the running one. An unchanged, older version is not a request: the cluster was upgraded
+// manually, and the file was not updated.
 func Orders(was, is cluster.Cluster, running string) bool {
 	from, known := plan.ParseVersion(running)
 	to, _ := plan.ParseVersion(is.Spec.Kubernetes.Version)
@@ -37,9 +37,9 @@ func Orders(was, is cluster.Cluster, running string) bool {
 	return was.Spec.Kubernetes.Version != is.Spec.Kubernetes.Version || from.Compare(to) < 0 && len(is.ProgramsOf(is.Spec.Kubernetes.Version)) > 0
 }
 
-// ProgramsFor are the pins that go with a spec: those of the ordered version, and those of
-// the running one, for servers that join meanwhile. own are those that this server booted
-// with. A cluster that nobody ever upgraded has none.
+// ProgramsFor returns the pins to store with a spec: those of the requested version and, for servers
+// that join during the upgrade, those of the running version. own are the pins that this server booted
+// with. A cluster that was never upgraded has no pins.
 func ProgramsFor(was, is cluster.Cluster, running string, own []cluster.Pin) []cluster.Pin {
 	version := is.Spec.Kubernetes.Version
 	pins := is.ProgramsOf(version)
@@ -61,72 +61,72 @@ func ProgramsFor(was, is cluster.Cluster, running string, own []cluster.Pin) []c
 	return slices.Concat(pins, kept)
 }
 
-// upgradeOutlook is what an operator should know before an upgrade of Kubernetes.
-type upgradeOutlook struct {
+// upgradePlanner validates a Kubernetes upgrade, and describes it for the operator.
+type upgradePlanner struct {
 	*session.Session
-	servers func(context.Context) []member.Status // as status has them
-	apis    applyAPI
+	servers    func(context.Context) []member.Status // the status of all servers
+	kubernetes kubernetesAPI
 }
 
-// order looks at what a spec orders. refused says why that cannot be; next are sentences
-// about what it means.
-func (s upgradeOutlook) order(ctx context.Context, was, is cluster.Cluster, running session.KubeadmConfig, rows []member.Member) (o *UpgradeOrder, refused string, next []string) {
+// plan returns the upgrade that a spec requests, if any. refused explains why it is not possible, and
+// next describes its effects.
+func (p upgradePlanner) plan(ctx context.Context, was, is cluster.Cluster, running session.KubeadmConfig, rows []member.Member) (o *UpgradeOrder, refused string, next []string) {
 	version := is.Spec.Kubernetes.Version
 	if !Orders(was, is, running.Version) {
 		if version != running.Version && running.Version != "" && was.Spec.Kubernetes.Version == version && len(is.ProgramsOf(version)) == 0 {
-			next = append(next, fmt.Sprintf("The cluster runs Kubernetes %s, and %s in the cluster file is a note: nothing is upgraded.", running.Version, version))
+			next = append(next, fmt.Sprintf("The cluster runs Kubernetes %s. Version %s in the cluster file is informational: nothing will be upgraded.", running.Version, version))
 		}
 		return nil, "", next
 	}
 	if len(was.ProgramsOf(version)) > 0 && was.Spec.Kubernetes.Version == version {
-		return nil, "", nil // ordered before, and under way
+		return nil, "", nil // requested earlier, and in progress
 	}
-	servers := s.servers(ctx)
-	refused = cmp.Or(plan.UpgradeProblem(running.Version, version), unpinned(is), strings.Join(plan.GoneArguments(running.Arguments(), version), "; "), differentAgents(servers, was.Spec.Agent.SHA256), leftBehind(servers, version))
+	servers := p.servers(ctx)
+	refused = cmp.Or(plan.UpgradeProblem(running.Version, version), unpinned(is), strings.Join(plan.GoneArguments(running.Arguments(), version), "; "), differentAgents(servers, was.Spec.Agent.SHA256), laggingAPIServer(servers, version))
 	if refused != "" {
 		return nil, refused, nil
 	}
 	o = &UpgradeOrder{From: running.Version, To: version}
-	planes, workers := session.MemberNames(rows, member.ControlPlane), session.MemberNames(rows, member.Worker)
-	o.Servers = slices.Concat(planes, workers)
-	text := fmt.Sprintf("This upgrades Kubernetes from %s to %s, one server after the other: %s", o.From, o.To, session.JoinNames(planes))
+	controlPlanes, workers := session.MemberNames(rows, member.ControlPlane), session.MemberNames(rows, member.Worker)
+	o.Servers = slices.Concat(controlPlanes, workers)
+	text := fmt.Sprintf("This upgrades Kubernetes from %s to %s, one server at a time: %s", o.From, o.To, session.JoinNames(controlPlanes))
 	if len(workers) > 0 {
 		text += fmt.Sprintf("; then %s, which are drained first", session.JoinNames(workers))
 	}
 	if n := is.Spec.Upkeep.WorkersAtOnce(len(workers)); n > 1 {
-		text += fmt.Sprintf(", up to %d at once", n)
+		text += fmt.Sprintf(", up to %d at a time", n)
 	}
-	next = append(next, text+". Nothing begins before every server has fetched it, and etcd is saved.")
-	if why := turns.Closed(is.Spec.Upkeep, s.Now()); why != "" {
-		next = append(next, "It does not begin now: "+why+".")
+	next = append(next, text+". The upgrade starts after every server has downloaded the new version and an etcd snapshot has been saved.")
+	if why := turns.Closed(is.Spec.Upkeep, p.Now()); why != "" {
+		next = append(next, "The upgrade will not start yet: "+why+".")
 	}
-	return o, "", slices.Concat(next, s.edits(ctx, rows), s.deprecated(ctx, rows, version))
+	return o, "", slices.Concat(next, p.manualEdits(ctx, rows), p.deprecatedAPIs(ctx, rows, version))
 }
 
-// leftBehind names a control plane that an unfinished upgrade has left too far from a version.
-func leftBehind(servers []member.Status, version string) string {
+// laggingAPIServer reports a control plane that an unfinished upgrade has left too far behind version.
+func laggingAPIServer(servers []member.Status, version string) string {
 	for _, s := range servers {
 		if s.Role == member.ControlPlane && plan.UpgradeProblem(s.Upkeep.APIServer, version) != "" {
-			return fmt.Sprintf("the API server of %s runs %s, and cannot go to %s from there: finish the upgrade that is under way first", s.Name, s.Upkeep.APIServer, version)
+			return fmt.Sprintf("the API server on %s runs %s and cannot be upgraded directly to %s: finish the current upgrade first", s.Name, s.Upkeep.APIServer, version)
 		}
 	}
 	return ""
 }
 
-// edits says what people changed by hand that kubeadm writes over.
-func (s upgradeOutlook) edits(ctx context.Context, rows []member.Member) []string {
-	told := []string{"kubeadm writes the manifests of the control plane, the kubelets' config.yaml, CoreDNS and kube-proxy anew. What its ConfigMaps and /etc/kubernetes/patches say survives."}
+// manualEdits warns about manual changes that kubeadm will overwrite.
+func (p upgradePlanner) manualEdits(ctx context.Context, rows []member.Member) []string {
+	messages := []string{"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in its ConfigMaps and in /etc/kubernetes/patches are preserved."}
 	for _, m := range session.ControlPlanes(rows) {
-		ctx, cancel := context.WithTimeout(ctx, metricsPatience)
-		reply, err := s.Fabric.Calls.Upkeep(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.UpkeepRequest{Step: agent.UpkeepEdits})
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		reply, err := p.Fabric.Calls.Upkeep(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.UpkeepRequest{Step: agent.UpkeepEdits})
 		cancel()
 		if err != nil {
-			told = append(told, cluster.Visible(fmt.Sprintf("Whether the manifests of %s were changed by hand is not known: %s.", m.Name, err)))
+			messages = append(messages, cluster.Visible(fmt.Sprintf("Cannot check the manifests on %s for manual changes: %s.", m.Name, err)))
 		} else if len(reply.Edits) > 0 {
-			told = append(told, cluster.Visible(fmt.Sprintf("WARNING: these changes on %s are lost, unless a patch makes them: %s.", m.Name, session.JoinNames(reply.Edits))))
+			messages = append(messages, cluster.Visible(fmt.Sprintf("WARNING: these changes on %s will be lost unless you add them as patches: %s.", m.Name, session.JoinNames(reply.Edits))))
 		}
 	}
-	return told
+	return messages
 }
 
 func unpinned(is cluster.Cluster) string {
@@ -134,57 +134,57 @@ func unpinned(is cluster.Cluster) string {
 	if len(is.ProgramsOf(version)) > 0 {
 		return ""
 	}
-	return fmt.Sprintf("Kubernetes %s cannot be ordered without the digests of its programs: run `userdata lock`, and apply the cluster file with its lock file beside it", version)
+	return fmt.Sprintf("cannot upgrade to Kubernetes %s without the digests of its binaries: run `userdata lock`, and apply the cluster file with its lock file in the same directory", version)
 }
 
-// differentAgents says why agents cannot upgrade Kubernetes together, "" when they can.
+// differentAgents explains why the agents cannot upgrade Kubernetes together, or returns "".
 func differentAgents(servers []member.Status, pinned map[string]string) string {
 	for _, s := range servers {
 		switch {
-		case s.Time.IsZero() || s.Role == member.NoRole: // nothing begins before it answers
+		case s.Time.IsZero() || s.Role == member.NoRole: // the upgrade waits for a member that is not responding
 		case s.Agent.Pinned != "" && s.Agent.Pinned != s.Agent.SHA256 || s.Agent.State != "":
-			return fmt.Sprintf("the agent of %s is not the pinned one yet, and only agents of one version upgrade Kubernetes: apply this again when bootstrap status shows no exchange of agents any more", s.Name)
+			return fmt.Sprintf("%s is not running the pinned agent yet, and a Kubernetes upgrade requires the same agent on all servers: apply again when bootstrap status shows that the agent upgrade has finished", s.Name)
 		case len(pinned) > 0 && s.Agent.SHA256 != "" && !slices.Contains(slices.Collect(maps.Values(pinned)), s.Agent.SHA256):
-			return fmt.Sprintf("the agent of %s is another one than the cluster file pins, and only agents of one version upgrade Kubernetes: see bootstrap status", s.Name)
+			return fmt.Sprintf("the agent on %s differs from the one that the cluster file pins, and a Kubernetes upgrade requires the same agent on all servers: see bootstrap status", s.Name)
 		}
 	}
 	return ""
 }
 
-// metricsPatience is for one API server: a person waits.
-const metricsPatience = 10 * time.Second
+// queryTimeout bounds a query to one control plane. It is short because an operator is waiting.
+const queryTimeout = 10 * time.Second
 
-// deprecated says which APIs are still asked for that the new version lacks, or a later one.
-func (s upgradeOutlook) deprecated(ctx context.Context, rows []member.Member, version string) (sentences []string) {
-	var gone, going, silent []string
+// deprecatedAPIs warns about APIs still in use that are removed in version or later.
+func (p upgradePlanner) deprecatedAPIs(ctx context.Context, rows []member.Member, version string) (sentences []string) {
+	var removed, removedLater, unresponsive []string
 	for _, m := range session.ControlPlanes(rows) {
-		ctx, cancel := context.WithTimeout(ctx, metricsPatience)
-		asked, err := s.apis.DeprecatedAPIs(ctx, m.Address)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		used, err := p.kubernetes.DeprecatedAPIs(ctx, m.Address)
 		cancel()
 		if err != nil {
-			s.Log.Warn("asking for deprecated APIs", "server", m.Name, "error", err)
-			silent = append(silent, m.Name)
+			p.Log.Warn("querying deprecated API usage", "server", m.Name, "error", err)
+			unresponsive = append(unresponsive, m.Name)
 		}
-		for _, api := range asked {
+		for _, api := range used {
 			switch {
 			case api.Removed == "":
 			case api.GoneIn(version):
-				gone = append(gone, api.String())
+				removed = append(removed, api.String())
 			default:
-				going = append(going, fmt.Sprintf("%s (until v%s)", api, api.Removed))
+				removedLater = append(removedLater, fmt.Sprintf("%s (removed in v%s)", api, api.Removed))
 			}
 		}
 	}
-	slices.Sort(gone)
-	slices.Sort(going)
-	if gone = slices.Compact(gone); len(gone) > 0 {
-		sentences = append(sentences, fmt.Sprintf("WARNING: programs still ask for APIs that %s does not have any more: %s. Change them first; the audit log says who asks.", version, strings.Join(gone, ", ")))
+	slices.Sort(removed)
+	slices.Sort(removedLater)
+	if removed = slices.Compact(removed); len(removed) > 0 {
+		sentences = append(sentences, fmt.Sprintf("WARNING: clients still use APIs that are removed in %s: %s. Migrate them first; the audit log identifies the clients.", version, strings.Join(removed, ", ")))
 	}
-	if going = slices.Compact(going); len(going) > 0 {
-		sentences = append(sentences, fmt.Sprintf("Programs still ask for APIs that go later: %s.", strings.Join(going, ", ")))
+	if removedLater = slices.Compact(removedLater); len(removedLater) > 0 {
+		sentences = append(sentences, fmt.Sprintf("Clients still use APIs that will be removed in a later version: %s.", strings.Join(removedLater, ", ")))
 	}
-	if len(silent) > 0 {
-		sentences = append(sentences, fmt.Sprintf("Whether programs ask for APIs that go, the API servers of these did not say: %s.", strings.Join(silent, ", ")))
+	if len(unresponsive) > 0 {
+		sentences = append(sentences, fmt.Sprintf("Cannot check for deprecated API usage on these API servers: %s.", strings.Join(unresponsive, ", ")))
 	}
 	return sentences
 }

@@ -1,5 +1,5 @@
-// Package recovery restores etcd. Controller carries out this server's part of a decided restore: it
+// Package recovery restores etcd. Controller performs this server's part of an approved restore: it
 // restores the data, builds a control plane around it or rejoins it, and reconciles the settings that
 // the snapshot rewound. The package also repairs a single member whose data is lost or has diverged,
-// and keeps the list of members on disk for when the directory is gone.
+// and stores the member list on disk for use when the directory is unavailable.
 package recovery

@@ -7,7 +7,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 )
 
-// Deps are what restoring etcd and repairing a member need.
+// Deps are the dependencies of this package.
 type Deps struct {
 	Restorer   seam.Restorer
 	Etcd       seam.EtcdData
@@ -15,12 +15,12 @@ type Deps struct {
 	Encryption seam.Encryption
 	Revisions  seam.Revisions
 	Upgrades   seam.Upgrades
-	Kubernetes restoreAPI
+	Kubernetes kubernetesAPI
 	// InstallVersion installs the Kubernetes version that a snapshot was taken with.
 	InstallVersion func(ctx context.Context, version string, controlPlane bool) error
 }
 
-type restoreAPI interface {
+type kubernetesAPI interface {
 	Resume(ctx context.Context) error
 	Healthy(ctx context.Context) error
 	DeleteNode(ctx context.Context, name string) error
@@ -28,22 +28,22 @@ type restoreAPI interface {
 
 // Components are the components of this package.
 type Components struct {
-	Controller *Controller
-	Rebuilder  *rebuilder
-	Roster     *roster
-	Repair     *etcdRepair
+	Controller *Controller // performs this server's part of a restore
+	Rebuilder  *Rebuilder  // builds a control plane from a snapshot
+	Roster     *Roster     // stores the member list, and learns of restores
+	Repair     *EtcdRepair // repairs this server's etcd member
 }
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
 	c := Components{
-		Roster:    &roster{Session: s},
-		Rebuilder: &rebuilder{Session: s, hands: d.Restorer, journal: d.Journal, kubernetes: d.Kubernetes, revisions: d.Revisions, installVersion: d.InstallVersion},
+		Roster:    &Roster{Session: s},
+		Rebuilder: &Rebuilder{Session: s, restorer: d.Restorer, journal: d.Journal, kubernetes: d.Kubernetes, revisions: d.Revisions, installVersion: d.InstallVersion},
 	}
 	c.Controller = &Controller{
-		Session: s, hands: d.Restorer, etcd: d.Etcd, journal: d.Journal, kubernetes: d.Kubernetes, encryption: d.Encryption,
+		Session: s, restorer: d.Restorer, etcd: d.Etcd, journal: d.Journal, kubernetes: d.Kubernetes, encryption: d.Encryption,
 		upgrades: d.Upgrades, rebuilder: c.Rebuilder, ordered: make(chan struct{}, 1),
 	}
-	c.Repair = &etcdRepair{Session: s, etcd: d.Etcd, hands: d.Restorer, held: func() bool { return c.Controller.holds() || c.Roster.failure.Load() != nil }}
+	c.Repair = &EtcdRepair{Session: s, etcd: d.Etcd, restorer: d.Restorer, paused: func() bool { return c.Controller.inProgress() || c.Roster.failure.Load() != nil }}
 	return c
 }

@@ -15,21 +15,24 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// rebuilder does a restore on the server that was decided, a survivor or a new one.
-type rebuilder struct {
+// Rebuilder performs a restore on the chosen server, which is a surviving control plane or a new
+// server.
+type Rebuilder struct {
 	*session.Session
-	hands          seam.Restorer
+	restorer       seam.Restorer
 	journal        seam.Journal
-	kubernetes     restoreAPI
+	kubernetes     kubernetesAPI
 	revisions      seam.Revisions
 	installVersion func(ctx context.Context, version string, controlPlane bool) error
 }
 
-var ErrAdopted = errors.New("this server has taken keys and spec from a snapshot: the agent starts again, as a control plane")
+// ErrAdopted ends the agent's run after a new server has taken the cluster's keys and spec from a
+// snapshot. systemd restarts the agent.
+var ErrAdopted = errors.New("loaded the cluster's keys and spec from the snapshot; restarting the agent as a control plane")
 
-// adopt gives a new server what it would have got from a control plane.
-func (r *rebuilder) adopt(ctx context.Context, life election.Life) error {
-	saved, err := r.hands.Saved(life)
+// adopt loads from the snapshot what a new server would otherwise receive from a control plane.
+func (r *Rebuilder) adopt(ctx context.Context, life election.Life) error {
+	saved, err := r.restorer.Saved(life)
 	if err != nil {
 		return err
 	}
@@ -49,28 +52,28 @@ func (r *rebuilder) adopt(ctx context.Context, life election.Life) error {
 	if err == nil && saved.Spec != nil {
 		_, err = r.revisions.Keep(*saved.Spec)
 	}
-	// It signs for itself, as the first control plane did.
+	// This server signs its own certificate, as the first control plane did.
 	if err := errors.Join(err, r.Fabric.Restore.KeepMembers(saved.Members), r.Registration.Enrol(ctx, election.Decree{Mine: true, Leader: leader})); err != nil {
 		return err
 	}
 	return cmp.Or(r.journal.Finish(step), ErrAdopted)
 }
 
-// Pending is the life that this server begins, while it is no node yet.
-func (r *rebuilder) Pending() (election.Life, bool) {
+// Pending returns the latest restore, and whether this server must perform it and is not a node yet.
+func (r *Rebuilder) Pending() (election.Life, bool) {
 	s, err := r.Fabric.Restore.State()
 	return s.Life, err == nil && s.Life.Inst == r.Self.Inst && !r.HasNode()
 }
 
-// Build takes the place of kubeadm join on such a server, and does nothing on others.
-func (r *rebuilder) Build(ctx context.Context) error {
-	return r.Board.WaitFor(ctx, "a control plane around the restored etcd; journalctl -u kubeadm-restore shows how far it is", func(ctx context.Context) error {
+// Build replaces kubeadm join on a server with a pending restore. On other servers it does nothing.
+func (r *Rebuilder) Build(ctx context.Context) error {
+	return r.Board.WaitFor(ctx, "the control plane to be rebuilt from the restored etcd (see journalctl -u kubeadm-restore)", func(ctx context.Context) error {
 		life, pending := r.Pending()
 		if !pending {
 			return nil
 		}
 		r.Board.Enter(member.Joining)
-		saved, err := r.hands.Saved(life)
+		saved, err := r.restorer.Saved(life)
 		if err = cmp.Or(err, r.Preparation.Await(ctx)); err != nil {
 			return err
 		}
@@ -80,26 +83,26 @@ func (r *rebuilder) Build(ctx context.Context) error {
 		if err := r.restoreData(ctx, life); err != nil {
 			return err
 		}
-		return r.hands.Rebuild(ctx, r.Self.Node, life)
+		return r.restorer.Rebuild(ctx, r.Self.Node, life)
 	})
 }
 
-func (r *rebuilder) restoreData(ctx context.Context, life election.Life) error {
+func (r *Rebuilder) restoreData(ctx context.Context, life election.Life) error {
 	if r.journal.Done(StepLife(life)) {
 		return nil
 	}
-	if err := r.hands.Restore(ctx, life, asideFor(life)); err != nil {
+	if err := r.restorer.Restore(ctx, life, backupName(life)); err != nil {
 		return err
 	}
 	return r.journal.Finish(StepLife(life))
 }
 
-// HandOver tells Kubernetes who joined and who was removed after its data was saved, and takes
-// the right to make the directory from that.
-func (r *rebuilder) HandOver(ctx context.Context, life election.Life) error {
+// HandOver records in Kubernetes which servers joined or were removed after the snapshot was saved,
+// and acquires the Lease that allows this server to rebuild the directory from those records.
+func (r *Rebuilder) HandOver(ctx context.Context, life election.Life) error {
 	d := r.Fence.Decree()
-	if d.Leader.CAHash == "" { // a Lease without it would count as another cluster's permanently
-		return errors.New("the agent has only just started, and has not read the cluster's CA yet")
+	if d.Leader.CAHash == "" { // a Lease without it would permanently count as another cluster's
+		return errors.New("the agent has just started and has not read the cluster CA yet")
 	}
 	authority := r.Directory.Authority
 	lease, _, err := authority.Lease(ctx)
@@ -126,7 +129,8 @@ func (r *rebuilder) HandOver(ctx context.Context, life election.Life) error {
 	return err
 }
 
-// RestoredRecords has one record for each instance. Whoever any of them calls removed stays so.
+// RestoredRecords merges records into one per instance. An instance that any record marks as removed
+// stays removed.
 func RestoredRecords(known []member.Record, own member.Record, replaced string) []member.Record {
 	all := map[string]member.Record{own.Inst: own}
 	for _, m := range known {

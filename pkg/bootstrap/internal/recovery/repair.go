@@ -15,52 +15,53 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// etcdRepair has a control plane whose etcd has lost its data, or has other data than the
-// majority, join etcd anew.
-type etcdRepair struct {
+// EtcdRepair rejoins this control plane's etcd member if its data is lost or has diverged from the
+// majority.
+type EtcdRepair struct {
 	*session.Session
-	etcd    seam.EtcdData
-	hands   seam.Restorer
-	held    func() bool // by a restore
-	suspect atomic.Bool
+	etcd     seam.EtcdData
+	restorer seam.Restorer
+	paused   func() bool // reports whether a restore blocks repairs
+	suspect  atomic.Bool
 }
 
-// How often the data is compared with that of the others: whose it is, and the hash of its keys.
+// How often the member's data is compared with that of the others.
 const (
-	etcdLookEvery    = 30 * time.Second
-	etcdCompareEvery = time.Hour
+	clusterIDCheckInterval = 30 * time.Second // the etcd cluster ID
+	hashCheckInterval      = time.Hour        // the hash of the keys
 )
 
-// Run runs beside the start of the node, whose kubelet waits for it.
-func (r *etcdRepair) Run(ctx context.Context, d election.Decree) error {
-	looked, compared := time.Now(), time.Time{}
+// Run repairs the member until ctx is cancelled. It runs concurrently with node startup, because the
+// kubelet waits for it.
+func (r *EtcdRepair) Run(ctx context.Context, d election.Decree) error {
+	checkedAt, compared := time.Now(), time.Time{}
 	for session.Sleep(ctx, 2*time.Second) == nil {
-		if !r.HasNode() || r.held() {
-			r.tell(nil)
+		if !r.HasNode() || r.paused() {
+			r.setStatus(nil)
 			continue
 		}
 		if !r.etcd.Lost() {
 			var err error
-			if r.suspect.Swap(false) || time.Since(looked) >= etcdLookEvery {
-				deep := time.Since(compared) >= etcdCompareEvery
-				if looked = time.Now(); deep {
-					compared = looked
+			if r.suspect.Swap(false) || time.Since(checkedAt) >= clusterIDCheckInterval {
+				deep := time.Since(compared) >= hashCheckInterval
+				if checkedAt = time.Now(); deep {
+					compared = checkedAt
 				}
 				err = r.discard(ctx, deep)
 			}
-			r.tell(err)
+			r.setStatus(err)
 			continue
 		}
 		err := r.etcd.Hold()
 		if err == nil {
-			err = r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "etcd", Text: "it does so", Do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
+			err = r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "etcd", Text: "the member will rejoin", Do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
 		}
-		r.tell(err)
+		r.setStatus(err)
 	}
 	return nil
 }
 
-func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
+func (r *EtcdRepair) differs(ctx context.Context, deep bool) string {
 	var others []netip.Addr
 	for _, p := range Informants(r.Fabric.Restore.Members(), nil, r.Self.Inst, false) {
 		others = append(others, p.Address)
@@ -68,9 +69,9 @@ func (r *etcdRepair) differs(ctx context.Context, deep bool) string {
 	return r.etcd.Differs(ctx, r.Self.Node.Private, others, deep)
 }
 
-// Diverged is asked before the Elastic IP is announced. It only checks whose data the member
-// has: the hashes change with a compaction, not with the API server's health.
-func (r *etcdRepair) Diverged(ctx context.Context) bool {
+// Diverged is called before the Elastic IP is announced. It only checks which etcd cluster the data
+// belongs to: the hashes change with a compaction, not with the API server's health.
+func (r *EtcdRepair) Diverged(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout)
 	defer cancel()
 	differs := r.Connected.Load() && r.HasNode() && r.differs(ctx, false) != ""
@@ -80,8 +81,9 @@ func (r *etcdRepair) Diverged(ctx context.Context) bool {
 	return differs
 }
 
-// discard moves data aside that is found twice to be of no use. An upgrade has its own way back.
-func (r *etcdRepair) discard(ctx context.Context, deep bool) error {
+// discard moves the data aside if two checks in a row find that it has diverged. It does nothing
+// during an upgrade, which has its own rollback.
+func (r *EtcdRepair) discard(ctx context.Context, deep bool) error {
 	why := r.differs(ctx, deep)
 	u := r.Board.Read().Upkeep
 	upgrading := u.State == member.UpkeepRunning && u.Task == member.TaskUpgrade
@@ -89,35 +91,36 @@ func (r *etcdRepair) discard(ctx context.Context, deep bool) error {
 		return nil
 	}
 	name := "discarded-" + r.Now().UTC().Format("20060102T150405Z")
-	r.tell(fmt.Errorf("%s; it is moved to %s/%s", why, layout.EtcdData, name))
+	r.setStatus(fmt.Errorf("%s; moving the data to %s/%s", why, layout.EtcdData, name))
 	return session.Retry(ctx, func(ctx context.Context) error {
-		if r.held() {
+		if r.paused() {
 			return nil
 		}
-		return r.hands.SetAside(ctx, name)
-	}, r.tell)
+		return r.restorer.SetAside(ctx, name)
+	}, r.setStatus)
 }
 
-// rejoin keeps the turn while it catches up: who joins next would remove a learner.
-func (r *etcdRepair) rejoin(ctx context.Context, d election.Decree) error {
+// rejoin holds the turn while the member catches up, because the next server to join would remove a
+// learner.
+func (r *EtcdRepair) rejoin(ctx context.Context, d election.Decree) error {
 	return session.Retry(ctx, func(ctx context.Context) error {
-		if !r.etcd.Lost() || r.held() { // it is restored
+		if !r.etcd.Lost() || r.paused() { // repaired, or a restore has taken over
 			return nil
 		}
 		return r.CallControlPlane(ctx, d, func(ctx context.Context, p agent.Peer) error { return r.etcd.Rejoin(ctx, r.Self.Node, p.Address) })
-	}, r.tell)
+	}, r.setStatus)
 }
 
-func (r *etcdRepair) tell(err error) {
+func (r *EtcdRepair) setStatus(err error) {
 	text := ""
 	if err != nil {
-		text = fmt.Sprintf("its etcd has no usable data, and joins the others anew: %s; see docs/runbook.md, \"etcd has lost its data\"", err)
+		text = fmt.Sprintf("this server's etcd member has no usable data and is rejoining the cluster: %s; see docs/runbook.md, \"etcd has lost its data\"", err)
 	}
 	if session.EqualIgnoringTimes(text, r.Board.Read().Etcd) {
 		return
 	}
 	r.Board.Update(func(s *member.Status) { s.Etcd = text })
 	if err != nil {
-		r.Log.Warn("etcd has lost its data", "state", err)
+		r.Log.Warn("etcd member has no usable data", "state", err)
 	}
 }

@@ -15,79 +15,84 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// StepLife is in the journal once this server has no data of an earlier life of etcd in use.
+// StepLife is the journal step recording that this server no longer uses etcd data from before restore
+// l.
 func StepLife(l election.Life) string { return fmt.Sprintf("life-%d-data", l.Number) }
 
-// StepLifeDone is there once it has nothing more to do for that restore.
+// StepLifeDone is the journal step recording that this server has finished its part of restore l.
 func StepLifeDone(l election.Life) string { return fmt.Sprintf("life-%d-done", l.Number) }
 
-// StepRebuild is there once a new server has begun to restore: it may have an etcd, and be no node.
+// StepRebuild is the journal step recording that a new server has started a restore. Such a server may
+// run etcd without being a node.
 const StepRebuild = "rebuild"
 
-func asideFor(l election.Life) string { return fmt.Sprintf("before-restore-%d", l.Number) }
+func backupName(l election.Life) string { return fmt.Sprintf("before-restore-%d", l.Number) }
 
-// OrderTimeout is how long a control plane stays stopped before it has the order ended.
+// OrderTimeout is how long a control plane stays stopped before it cancels an undecided restore
+// request.
 const OrderTimeout = 2 * time.Minute
 
-// KeysTimeout is how long a control plane asks the others for keys while the restorer is not visible.
+// KeysTimeout is how long a control plane keeps requesting keys from the others while the restoring
+// server is unreachable.
 const KeysTimeout = 5 * time.Minute
 
-// Controller has this server follow what the vote on restores decides.
+// Controller carries out the result of the restore vote on this server.
 type Controller struct {
 	*session.Session
-	hands      seam.Restorer
+	restorer   seam.Restorer
 	etcd       seam.EtcdData
 	journal    seam.Journal
-	kubernetes restoreAPI
+	kubernetes kubernetesAPI
 	encryption seam.Encryption
 	upgrades   seam.Upgrades
-	rebuilder  *rebuilder
+	rebuilder  *Rebuilder
 	ordered    chan struct{}
 
-	resumed election.RestoreSlot // in which the kubelet was last started
-	stopped time.Time
-	doing   string // as status says it
-	since   time.Time
-	halted  uint64 // for this life
-	unaware uint64 // its etcd joined this life before the agent learned of it
+	resumed     election.RestoreSlot // the slot in which the kubelet was last started
+	stoppedAt   time.Time            // when etcd was stopped for a restore request
+	doing       string               // the current activity, as shown in the status
+	since       time.Time            // when doing last changed
+	halted      uint64               // the restore for which the control plane was stopped
+	joinedEarly uint64               // the restore that etcd joined before the agent learned of it
 
-	compared time.Time // kubeadm-config, with what runs
+	comparedAt time.Time // when kubeadm-config was last compared with this server
 }
 
-// Restore is an operator's order.
-func (l *Controller) Restore(ctx context.Context, yes bool, o agent.RestoreOrder) ([]string, error) {
-	if !l.Connected.Load() {
-		return nil, fmt.Errorf("this server is in phase %s, and reaches no others yet: %w", l.Board.Read().Phase, agent.ErrNotReady)
+// Restore handles an operator's restore request. Without yes it is a dry run.
+func (c *Controller) Restore(ctx context.Context, yes bool, o agent.RestoreOrder) ([]string, error) {
+	if !c.Connected.Load() {
+		return nil, fmt.Errorf("this server is in phase %s and is not connected to other servers yet: %w", c.Board.Read().Phase, agent.ErrNotReady)
 	}
-	defer session.Wake(l.ordered)
-	return l.Fabric.Restore.Order(ctx, o, yes)
+	defer session.Wake(c.ordered)
+	return c.Fabric.Restore.Order(ctx, o, yes)
 }
 
-// Restoring says whether this server is done with the last restore, and what it does.
-func (l *Controller) Restoring() (done bool, doing string) {
-	s := l.Board.Read()
-	if !l.Connected.Load() {
+// Restoring reports whether this server has finished the latest restore, and what it is doing.
+func (c *Controller) Restoring() (done bool, doing string) {
+	s := c.Board.Read()
+	if !c.Connected.Load() {
 		return false, s.Waiting
 	}
-	state, err := l.Fabric.Restore.State()
-	return err == nil && !state.Stopped && (state.Life.Number == 0 || l.journal.Done(StepLifeDone(state.Life))), s.Restore
+	state, err := c.Fabric.Restore.State()
+	return err == nil && !state.Stopped && (state.Life.Number == 0 || c.journal.Done(StepLifeDone(state.Life))), s.Restore
 }
 
-// holds says that the data of etcd is not to be touched by others now.
-func (l *Controller) holds() bool {
-	done, _ := l.Restoring()
+// inProgress reports whether a restore is in progress, during which nothing else may modify etcd's
+// data.
+func (c *Controller) inProgress() bool {
+	done, _ := c.Restoring()
 	return !done
 }
 
-// Run looks at the decision anew before each step: a later order may take over from a
-// restore that does not work.
-func (l *Controller) Run(ctx context.Context) error {
+// Run follows the restore vote until ctx is cancelled. It rereads the decision before each step,
+// because a later restore may supersede one that is failing.
+func (c *Controller) Run(ctx context.Context) error {
 	for {
-		doing, err := l.step(ctx)
+		doing, err := c.step(ctx)
 		if errors.Is(err, ErrAdopted) {
 			return err
 		}
-		l.Publish(doing, err)
+		c.Publish(doing, err)
 		pause := session.MaxRetryDelay
 		if doing != "" {
 			pause = session.StatusTimeout
@@ -95,158 +100,160 @@ func (l *Controller) Run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-l.ordered:
+		case <-c.ordered:
 		case <-time.After(pause):
 		}
 	}
 }
 
-func (l *Controller) Publish(doing string, err error) {
-	if doing != l.doing {
-		l.doing, l.since = doing, l.Now()
+// Publish shows the current activity and its error in the status, and logs changes.
+func (c *Controller) Publish(doing string, err error) {
+	if doing != c.doing {
+		c.doing, c.since = doing, c.Now()
 	}
 	if doing != "" {
-		doing += " (since " + session.FormatTime(l.since) + ")"
+		doing += " (since " + session.FormatTime(c.since) + ")"
 	}
 	if err != nil {
 		doing += ": " + err.Error()
 	}
-	if !session.EqualIgnoringTimes(doing, l.Board.Read().Restore) {
-		l.Log.Info("restore", "state", cmp.Or(doing, "done"))
-		l.Board.Update(func(s *member.Status) { s.Restore = doing })
+	if !session.EqualIgnoringTimes(doing, c.Board.Read().Restore) {
+		c.Log.Info("restore", "state", cmp.Or(doing, "done"))
+		c.Board.Update(func(s *member.Status) { s.Restore = doing })
 	}
 }
 
-func (l *Controller) step(ctx context.Context) (doing string, err error) {
-	s, err := l.Fabric.Restore.State()
+func (c *Controller) step(ctx context.Context) (doing string, err error) {
+	s, err := c.Fabric.Restore.State()
 	if err != nil {
-		return "it has no vote on restores", err
+		return "cannot read the state of the restore vote", err
 	}
-	l.Directory.ObserveGeneration(s.Life.Generation())
-	plane := l.journal.Done(session.StepControlPlane) && l.HasNode()
-	if s.Stopped && l.journal.Done(session.StepControlPlane) {
-		return l.awaitDecision(ctx)
+	c.Directory.ObserveGeneration(s.Life.Generation())
+	controlPlane := c.journal.Done(session.StepControlPlane) && c.HasNode()
+	if s.Stopped && c.journal.Done(session.StepControlPlane) {
+		return c.awaitDecision(ctx)
 	}
-	if !l.stopped.IsZero() {
-		l.stopped = time.Time{}
-		l.Board.Update(func(s *member.Status) { s.Restore = "" })
+	if !c.stoppedAt.IsZero() {
+		c.stoppedAt = time.Time{}
+		c.Board.Update(func(s *member.Status) { s.Restore = "" })
 	}
-	if life := s.Life; life.Number > 0 && !l.journal.Done(StepLifeDone(life)) {
-		if doing, err = l.enter(ctx, life, plane); doing != "" {
+	if life := s.Life; life.Number > 0 && !c.journal.Done(StepLifeDone(life)) {
+		if doing, err = c.advance(ctx, life, controlPlane); doing != "" {
 			return doing, err
 		}
 	}
-	if plane && s.Kept > 0 && l.resumed != s.Slot() {
-		if err := l.kubernetes.Resume(ctx); err != nil {
-			return "an order has ended without a restore, and etcd starts again", err
+	if controlPlane && s.Kept > 0 && c.resumed != s.Slot() {
+		if err := c.kubernetes.Resume(ctx); err != nil {
+			return "the restore request ended without a restore; restarting etcd", err
 		}
 	}
-	l.resumed = s.Slot()
-	if plane {
-		if err := l.repairConfiguration(ctx); err != nil {
-			l.Log.Debug("comparing kubeadm-config with this control plane", "error", err) // the API server may be down for hours
+	c.resumed = s.Slot()
+	if controlPlane {
+		if err := c.repairConfiguration(ctx); err != nil {
+			c.Log.Debug("comparing kubeadm-config with this control plane", "error", err) // the API server may be down for hours
 		}
 	}
 	return "", nil
 }
 
-// enter does this server's part of a restore, and says nothing when that is done.
-func (l *Controller) enter(ctx context.Context, life election.Life, plane bool) (doing string, err error) {
+// advance performs this server's part of a restore. doing is empty once that is complete.
+func (c *Controller) advance(ctx context.Context, life election.Life, controlPlane bool) (doing string, err error) {
 	switch {
-	case life.Inst == l.Self.Inst:
-		doing, err = l.restore(ctx, life)
-	case plane:
-		doing, err = l.Rejoin(ctx, life)
-	case l.journal.Done(StepRebuild):
-		doing, err = life.Name+" has restored etcd after this server began to; run bootstrap reset --yes here and reboot", l.halt(ctx, life)
+	case life.Inst == c.Self.Inst:
+		doing, err = c.restore(ctx, life)
+	case controlPlane:
+		doing, err = c.Rejoin(ctx, life)
+	case c.journal.Done(StepRebuild):
+		doing, err = life.Name+" restored etcd after this server had started its own restore; run bootstrap reset --yes on this server and reboot", c.halt(ctx, life)
 	}
 	if doing != "" {
 		return doing, err
 	}
-	err = errors.Join(l.journal.Finish(StepLife(life)), l.journal.Finish(StepLifeDone(life)))
-	if err == nil && life.Inst == l.Self.Inst { // elsewhere an order may be under way
-		err = l.hands.Discard()
+	err = errors.Join(c.journal.Finish(StepLife(life)), c.journal.Finish(StepLifeDone(life)))
+	if err == nil && life.Inst == c.Self.Inst { // on other servers a new restore request may be in progress
+		err = c.restorer.Discard()
 	}
 	if err != nil {
-		return "it notes that the restore is done", err
+		return "recording that the restore is complete", err
 	}
 	return "", nil
 }
 
-// halt stops what runs of an earlier life. The kubelet's check keeps it down.
-func (l *Controller) halt(ctx context.Context, life election.Life) (err error) {
-	if l.halted != life.Number {
-		if err = l.hands.Stop(ctx); err == nil {
-			l.halted = life.Number
+// halt stops the control plane that predates the restore. The kubelet's startup check keeps it
+// stopped.
+func (c *Controller) halt(ctx context.Context, life election.Life) (err error) {
+	if c.halted != life.Number {
+		if err = c.restorer.Stop(ctx); err == nil {
+			c.halted = life.Number
 		}
 	}
 	return err
 }
 
-func (l *Controller) awaitDecision(ctx context.Context) (doing string, err error) {
-	if l.stopped.IsZero() {
-		l.stopped = time.Now()
+func (c *Controller) awaitDecision(ctx context.Context) (doing string, err error) {
+	if c.stoppedAt.IsZero() {
+		c.stoppedAt = time.Now()
 	}
-	if time.Since(l.stopped) >= OrderTimeout {
-		_, err = l.Fabric.Restore.Order(ctx, agent.RestoreOrder{Cancel: true}, true)
+	if time.Since(c.stoppedAt) >= OrderTimeout {
+		_, err = c.Fabric.Restore.Order(ctx, agent.RestoreOrder{Cancel: true}, true)
 	}
-	return fmt.Sprintf("its etcd is stopped for an order to restore; an order that is not decided ends after %s, or by bootstrap restore --cancel", OrderTimeout), err
+	return fmt.Sprintf("etcd is stopped for a restore request, which expires after %s unless it is approved; to cancel it, run bootstrap restore --cancel", OrderTimeout), err
 }
 
-// restore is the part of the server that was decided.
-func (l *Controller) restore(ctx context.Context, life election.Life) (doing string, err error) {
-	if !l.HasNode() {
-		if err := l.rebuilder.adopt(ctx, life); err != nil {
-			return "it takes the cluster's keys from the snapshot", err
+// restore performs the part of the server that was chosen to restore etcd.
+func (c *Controller) restore(ctx context.Context, life election.Life) (doing string, err error) {
+	if !c.HasNode() {
+		if err := c.rebuilder.adopt(ctx, life); err != nil {
+			return "loading the cluster's keys from the snapshot", err
 		}
-		if problem := l.Board.Read().Problem; problem != "" {
+		if problem := c.Board.Read().Problem; problem != "" {
 			err = errors.New(problem)
 		}
-		return "it restores etcd and builds a control plane around it", err
+		return "restoring etcd and rebuilding the control plane", err
 	}
-	if !l.journal.Done(StepLife(life)) {
-		if l.Board.Read().Restore == "" {
-			l.Publish("it restores the data of etcd", nil)
+	if !c.journal.Done(StepLife(life)) {
+		if c.Board.Read().Restore == "" {
+			c.Publish("restoring etcd data", nil)
 		}
-		if err := l.rebuilder.restoreData(ctx, life); err != nil {
-			return "it cannot restore the data of etcd; mend this, or run bootstrap restore again with another --from", err
+		if err := c.rebuilder.restoreData(ctx, life); err != nil {
+			return "cannot restore etcd data; fix the error, or run bootstrap restore again with a different --from", err
 		}
 	}
-	if err := l.kubernetes.Resume(ctx); err != nil {
-		return "etcd is restored, and the kubelet starts", err
+	if err := c.kubernetes.Resume(ctx); err != nil {
+		return "etcd is restored; starting the kubelet", err
 	}
-	if l.kubernetes.Healthy(ctx) != nil {
-		return "etcd is restored, and the API server starts; if that takes minutes, see crictl ps -a", nil
+	if c.kubernetes.Healthy(ctx) != nil {
+		return "etcd is restored; waiting for the API server to start (if this takes several minutes, see crictl ps -a)", nil
 	}
-	if err := l.reconcile(ctx, life); err != nil {
-		return "the API server answers, and kubeadm-config is being updated", err
+	if err := c.reconcile(ctx, life); err != nil {
+		return "the API server is up; updating kubeadm-config", err
 	}
-	if err := l.rebuilder.HandOver(ctx, life); err != nil || !l.Directory.Serves(life.Generation()) {
-		return "the API server answers, and the directory is rebuilt", err
+	if err := c.rebuilder.HandOver(ctx, life); err != nil || !c.Directory.Serves(life.Generation()) {
+		return "the API server is up; rebuilding the directory", err
 	}
 	return "", nil
 }
 
-// Rejoin is the part of another control plane. Its data stays in place until the restore has
-// worked: it may be needed for the next try. etcdRepair then has it join.
-func (l *Controller) Rejoin(ctx context.Context, life election.Life) (doing string, err error) {
-	if l.unaware == life.Number || l.halted != life.Number && l.joinedUnaware(ctx, life) {
-		l.unaware = life.Number // a restart of etcd during the wait must not stop the control plane
-		return l.catchUpKeys(ctx, life)
+// Rejoin performs the part of every other control plane. Its data stays in place until the restore has
+// succeeded, because another attempt may need it. EtcdRepair then rejoins the member.
+func (c *Controller) Rejoin(ctx context.Context, life election.Life) (doing string, err error) {
+	if c.joinedEarly == life.Number || c.halted != life.Number && c.alreadyJoined(ctx, life) {
+		c.joinedEarly = life.Number // a restart of etcd during the wait must not stop the control plane
+		return c.catchUpKeys(ctx, life)
 	}
-	doing = fmt.Sprintf("%s has restored etcd without this server. It keeps its kubelet down, and joins anew by itself once it reaches a control plane that works; if that takes minutes, see docs/restore.md", life.Name)
-	if err := l.halt(ctx, life); err != nil {
+	doing = fmt.Sprintf("%s restored etcd without this server. The kubelet is stopped, and this server will rejoin automatically once it reaches a healthy control plane; if this takes several minutes, see docs/restore.md", life.Name)
+	if err := c.halt(ctx, life); err != nil {
 		return doing, err
 	}
-	d := l.Fence.Decree()
-	if !l.Directory.Serves(life.Generation()) {
-		if l.Board.Read().Restore == "" || !l.IsControlPlane() {
-			return doing, nil // said first: asking the dead takes long
+	d := c.Fence.Decree()
+	if !c.Directory.Serves(life.Generation()) {
+		if c.Board.Read().Restore == "" || !c.IsControlPlane() {
+			return doing, nil // publish the status first: calls to dead servers are slow
 		}
-		return doing, l.Registration.ClaimAgain(ctx, d)
+		return doing, c.Registration.ClaimAgain(ctx, d)
 	}
-	if err = l.takeKeys(ctx, l.ControlPlanes(d)); err == nil {
-		err = l.hands.SetAside(ctx, asideFor(life))
+	if err = c.syncKeys(ctx, c.ControlPlanes(d)); err == nil {
+		err = c.restorer.SetAside(ctx, backupName(life))
 	}
 	if err != nil {
 		return doing, err
@@ -254,55 +261,56 @@ func (l *Controller) Rejoin(ctx context.Context, life election.Life) (doing stri
 	return "", nil
 }
 
-// catchUpKeys is for an API server that already serves the restored data, possibly without the
-// keys for it. The wait has a limit: this may be the last control plane, or the others may be
-// waiting for keys too.
-func (l *Controller) catchUpKeys(ctx context.Context, life election.Life) (doing string, err error) {
-	doing = "it is fetching the Secrets encryption keys from another control plane"
+// catchUpKeys fetches the keys for an API server that already serves the restored data, possibly
+// without being able to decrypt it. The wait is limited: this may be the last control plane, or the
+// others may be waiting for keys too.
+func (c *Controller) catchUpKeys(ctx context.Context, life election.Life) (doing string, err error) {
+	doing = "fetching the Secrets encryption keys from another control plane"
 	var from []agent.Peer
 	restorerVisible := false
-	for _, p := range l.ControlPlanes(election.Decree{}) {
+	for _, p := range c.ControlPlanes(election.Decree{}) {
 		if p.Inst == life.Inst {
 			from, restorerVisible = slices.Insert(from, 0, p), true
-		} else if l.etcd.Ask(ctx, p.Address)[0].Revision >= life.Revision() { // others have the keys of the former data
+		} else if c.etcd.Ask(ctx, p.Address)[0].Revision >= life.Revision() { // the others have the keys for the old data
 			from = append(from, p)
 		}
 	}
-	if err = l.takeKeys(ctx, from); err == nil {
+	if err = c.syncKeys(ctx, from); err == nil {
 		return "", nil
 	}
-	if restorerVisible || l.doing != doing || l.Now().Sub(l.since) < KeysTimeout {
+	if restorerVisible || c.doing != doing || c.Now().Sub(c.since) < KeysTimeout {
 		return doing, err
 	}
-	l.Log.Warn("no control plane has sent the Secrets encryption keys, so this one keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)
+	c.Log.Warn("no control plane sent the Secrets encryption keys, so this server keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)
 	return "", nil
 }
 
-// joinedUnaware says that this member is of a life that its agent had not heard of.
-func (l *Controller) joinedUnaware(ctx context.Context, life election.Life) bool {
-	at := l.Self.Node.Private
-	own := l.etcd.Ask(ctx, at)[0]
+// alreadyJoined reports whether this etcd member joined the restored cluster before its agent learned
+// of the restore.
+func (c *Controller) alreadyJoined(ctx context.Context, life election.Life) bool {
+	at := c.Self.Node.Private
+	own := c.etcd.Ask(ctx, at)[0]
 	if own.Down || own.Revision > 0 {
 		return own.Revision >= life.Revision()
 	}
-	restored := l.etcd.Ask(ctx, life.Address)[0]
+	restored := c.etcd.Ask(ctx, life.Address)[0]
 	return restored.Revision >= life.Revision() && slices.ContainsFunc(restored.Voters, func(v member.EtcdVoter) bool { return v.Address == at })
 }
 
-// takeKeys gives the API server the keys of Secrets that the restored data needs.
-func (l *Controller) takeKeys(ctx context.Context, from []agent.Peer) error {
-	own, _, foreign := l.encryption.EncryptionKeys()
+// syncKeys gives the API server the Secrets encryption keys that the restored data needs.
+func (c *Controller) syncKeys(ctx context.Context, from []agent.Peer) error {
+	own, _, foreign := c.encryption.EncryptionKeys()
 	if foreign != nil { // muster does not manage them
 		return nil
 	}
 	return session.CallFirst(ctx, from, func(ctx context.Context, p agent.Peer) error {
-		if s, err := l.Fabric.Calls.Status(ctx, p); err != nil || s.Phase != member.Ready || s.Restore != "" {
+		if s, err := c.Fabric.Calls.Status(ctx, p); err != nil || s.Phase != member.Ready || s.Restore != "" {
 			return cmp.Or(err, fmt.Errorf("%s is not ready", s.Name))
 		}
-		keys, err := l.FetchKeys(ctx, p)
+		keys, err := c.FetchKeys(ctx, p)
 		if err != nil {
 			return err
 		}
-		return l.adoptKeys(ctx, own, keys)
+		return c.adoptKeys(ctx, own, keys)
 	})
 }

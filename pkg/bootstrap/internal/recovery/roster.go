@@ -16,15 +16,15 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// roster keeps the list of members on this disk, and asks them for news of a restore.
-type roster struct {
+// Roster stores the member list on disk, and polls the members to learn of restores.
+type Roster struct {
 	*session.Session
 	failure atomic.Pointer[string]
 }
 
-// Run does both when servers come or go, and once a minute. Large clusters take their time: all
-// their servers see the same change.
-func (r *roster) Run(ctx context.Context) error {
+// Run does both when servers come or go, and once a minute. Workers in large clusters poll less often,
+// because they all see the same change.
+func (r *Roster) Run(ctx context.Context) error {
 	var seen []seam.Peer
 	var due time.Time
 	for pause := time.Second; session.Sleep(ctx, pause) == nil; {
@@ -52,21 +52,21 @@ func (r *roster) Run(ctx context.Context) error {
 	return nil
 }
 
-// Problem returns why news of a restore could not be learned, or "".
-func (r *roster) Problem() string {
+// Problem returns the error from the last poll for restores, or "".
+func (r *Roster) Problem() string {
 	if text := r.failure.Load(); text != nil {
 		return *text
 	}
 	return ""
 }
 
-// refresh stores what the directory lists. Only control planes learn who founded the cluster,
-// and who was removed.
-func (r *roster) refresh(ctx context.Context) (all []member.Record) {
+// refresh stores the members that the directory lists. Only control planes learn which servers founded
+// the cluster and which were removed.
+func (r *Roster) refresh(ctx context.Context) (all []member.Record) {
 	ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout)
 	defer cancel()
 	if db, err := r.Directory.Open(); err == nil {
-		all, _ = db.Records(ctx) // the former list stays
+		all, _ = db.Records(ctx) // on error, the stored list is kept
 	} else if r.Board.Read().Role == member.Worker {
 		for _, m := range r.ListMembers(ctx) {
 			all = append(all, member.Record{Inst: m.Inst, HW: m.HW, Name: m.Name, Address: m.Address, Role: m.Role})
@@ -74,22 +74,23 @@ func (r *roster) refresh(ctx context.Context) (all []member.Record) {
 	}
 	if len(all) > 0 {
 		if err := r.Fabric.Restore.KeepMembers(all); err != nil {
-			r.Log.Debug("keeping the list of members", "error", err)
+			r.Log.Debug("storing the member list", "error", err)
 		}
 	}
 	return all
 }
 
-// Informants are the servers to ask whether a restore was decided: the control planes, and, for
-// one of those, others at random. A control plane that comes back may reach a single worker.
-func Informants(members []member.Record, inSight []seam.Peer, self string, controlPlane bool) []agent.Peer {
-	var planes, others []agent.Peer
+// Informants returns the peers to ask whether a restore was decided: the control planes and, if this
+// server is one, a random sample of the others. A returning control plane may be able to reach only a
+// single worker.
+func Informants(members []member.Record, reachable []seam.Peer, self string, controlPlane bool) []agent.Peer {
+	var controlPlanes, others []agent.Peer
 	known := map[netip.Addr]bool{}
-	add := func(inst string, at netip.Addr, plane bool) {
-		switch p := (agent.Peer{Address: at}); { // whoever is there by now
+	add := func(inst string, at netip.Addr, isControlPlane bool) {
+		switch p := (agent.Peer{Address: at}); { // no instance: accept any server now at that address
 		case inst == self || known[at]:
-		case plane:
-			planes = append(planes, p)
+		case isControlPlane:
+			controlPlanes = append(controlPlanes, p)
 		case controlPlane:
 			others = append(others, p)
 		}
@@ -100,10 +101,10 @@ func Informants(members []member.Record, inSight []seam.Peer, self string, contr
 			add(m.Inst, m.Address, m.Role == member.ControlPlane)
 		}
 	}
-	for _, p := range inSight {
+	for _, p := range reachable {
 		add(p.Inst, p.Address, p.ControlPlane)
 	}
-	const most = 32
+	const maxOthers = 32
 	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	return append(planes, others[:min(most, len(others))]...)
+	return append(controlPlanes, others[:min(maxOthers, len(others))]...)
 }

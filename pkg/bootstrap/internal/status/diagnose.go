@@ -17,7 +17,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Monitor answers people: what is wrong, and what happened when.
+// Monitor diagnoses problems and records the timeline.
 type Monitor struct {
 	*session.Session
 	status  *Reporter
@@ -25,65 +25,66 @@ type Monitor struct {
 	upkeep  *turns.Service
 	speaker speakerControl
 
-	earlier atomic.Pointer[[]member.Mark] // of former runs of the agent
+	earlier atomic.Pointer[[]member.Mark] // from earlier runs of the agent
 	causes  atomic.Pointer[[]diagnosis.Cause]
 }
 
-func (l *Monitor) failed(ctx context.Context, how seam.Asked) []member.Check {
-	if !l.Connected.Load() {
+func (m *Monitor) failedChecks(ctx context.Context, how seam.Asked) []member.Check {
+	if !m.Connected.Load() {
 		return nil
 	}
-	own := l.Board.Read()
-	p := seam.Patient{Self: l.Self, Speaks: len(own.Network.Peers) > 0}
-	if l.HasNode() && own.Phase != member.Leaving && own.Phase != member.Left {
+	own := m.Board.Read()
+	p := seam.Patient{Self: m.Self, Speaks: len(own.Network.Peers) > 0}
+	if m.HasNode() && own.Phase != member.Leaving && own.Phase != member.Left {
 		p.Role = own.Role
 	}
-	return l.doctor.Failed(ctx, p, how)
+	return m.doctor.Failed(ctx, p, how)
 }
 
-// checked is this server's status, with what its checks found.
-func (l *Monitor) checked(ctx context.Context, person bool) member.Status {
+// checkedStatus returns this server's status, including its failed checks.
+func (m *Monitor) checkedStatus(ctx context.Context, interactive bool) member.Status {
 	failed := make(chan []member.Check, 1)
-	go func() { failed <- l.failed(ctx, seam.Asked{Hurry: true, Person: person}) }()
-	if len(l.Board.Read().Network.Peers) > 0 {
+	go func() { failed <- m.failedChecks(ctx, seam.Asked{Hurry: true, Person: interactive}) }()
+	if len(m.Board.Read().Network.Peers) > 0 {
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
-		l.speaker.Refresh(brief)
+		m.speaker.Refresh(brief)
 	}
-	own := l.status.Status(ctx)
+	own := m.status.Status(ctx)
 	if found := <-failed; own.Health != nil {
-		own.Health.Failed, own.Health.Addresses = found, l.doctor.Addresses()
+		own.Health.Failed, own.Health.Addresses = found, m.doctor.Addresses()
 	}
 	return own
 }
 
-// Look answers another member.
-func (l *Monitor) Look(ctx context.Context, from agent.Caller, r agent.LookRequest) (reply agent.LookReply, err error) {
+// Look serves another member's request for this server's status and diagnostics.
+func (m *Monitor) Look(ctx context.Context, from agent.Caller, r agent.LookRequest) (reply agent.LookReply, err error) {
 	if r.Support {
-		if !slices.ContainsFunc(l.Fabric.Restore.Members(), func(m member.Record) bool { return m.Inst == from.Inst && m.Role == member.ControlPlane }) {
-			return reply, fmt.Errorf("only control planes get the journals of others: %w", agent.ErrRefused)
+		if !slices.ContainsFunc(m.Fabric.Restore.Members(), func(rec member.Record) bool { return rec.Inst == from.Inst && rec.Role == member.ControlPlane }) {
+			return reply, fmt.Errorf("only control planes may collect journals from other servers: %w", agent.ErrRefused)
 		}
-		reply.Support, err = l.doctor.Support(ctx)
+		reply.Support, err = m.doctor.Support(ctx)
 	}
 	if r.Marks {
-		reply.Marks = l.marks()
+		reply.Marks = m.marks()
 	}
 	if len(r.Reach) > 0 {
-		reply.Unreached = l.doctor.Unreached(ctx, from.Address, r.Reach[:min(len(r.Reach), 10)])
+		reply.Unreached = m.doctor.Unreached(ctx, from.Address, r.Reach[:min(len(r.Reach), 10)])
 	}
-	reply.Status = l.checked(ctx, r.Person)
+	reply.Status = m.checkedStatus(ctx, r.Person)
 	return reply, err
 }
 
-// everybody is those in sight, and the members that are not: their agents may answer all the same.
-func (l *Monitor) everybody() (all []session.Reply) {
-	if !l.Connected.Load() {
+// allPeers returns the reachable servers and the members that gossip does not see, whose agents may
+// still respond.
+func (m *Monitor) allPeers() (all []session.Reply) {
+	if !m.Connected.Load() {
 		return nil
 	}
-	inSight, unseen := l.sight()
-	all = make([]session.Reply, 0, len(inSight)+len(unseen))
-	seen := map[string]bool{l.Self.Inst: true}
-	for _, p := range inSight {
+	reachable, unseen := m.reachability()
+	all = make([]session.Reply, 0, len(reachable)+len(unseen))
+	seen := map[string]bool{m.Self.Inst: true}
+	for _, p := range reachable {
 		if !seen[p.Inst] {
 			all = append(all, session.Reply{Peer: p})
 		}
@@ -95,115 +96,116 @@ func (l *Monitor) everybody() (all []session.Reply) {
 	return all
 }
 
-// sight returns the servers that gossip sees, and the other members that it does not see.
-func (l *Monitor) sight() (inSight, unseen []seam.Peer) {
-	inSight = l.Fabric.Gossip.Peers()
-	seen := make(map[string]bool, len(inSight)+1)
-	seen[l.Self.Inst] = true
-	for _, p := range inSight {
+// reachability returns the servers that gossip sees, and the other members that it does not see.
+func (m *Monitor) reachability() (reachable, unseen []seam.Peer) {
+	reachable = m.Fabric.Gossip.Peers()
+	seen := make(map[string]bool, len(reachable)+1)
+	seen[m.Self.Inst] = true
+	for _, p := range reachable {
 		seen[p.Inst] = true
 	}
-	for _, m := range l.Fabric.Restore.Members() {
-		if !seen[m.Inst] && !m.Removed && m.HW != member.UnknownHW {
-			unseen = append(unseen, seam.Peer{Inst: m.Inst, HW: m.HW, Address: m.Address})
+	for _, rec := range m.Fabric.Restore.Members() {
+		if !seen[rec.Inst] && !rec.Removed && rec.HW != member.UnknownHW {
+			unseen = append(unseen, seam.Peer{Inst: rec.Inst, HW: rec.HW, Address: rec.Address})
 		}
 	}
-	return inSight, unseen
+	return reachable, unseen
 }
 
-// lookAt asks them at once.
-func (l *Monitor) lookAt(ctx context.Context, all []session.Reply, patience time.Duration, r agent.LookRequest) []session.Reply {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// queryPeers sends r to all the given servers concurrently.
+func (m *Monitor) queryPeers(ctx context.Context, all []session.Reply, timeout time.Duration, r agent.LookRequest) []session.Reply {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var asking sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range all {
-		asking.Go(func() {
-			one := &all[i]
-			one.Sent = l.Now()
-			one.Details, one.Err = l.Fabric.Calls.Look(ctx, agent.Peer{Inst: one.Peer.Inst, Address: one.Peer.Address}, r)
-			one.Status, one.Took = one.Details.Status, l.Now().Sub(one.Sent)
+		wg.Go(func() {
+			peer := &all[i]
+			peer.Sent = m.Now()
+			peer.Details, peer.Err = m.Fabric.Calls.Look(ctx, agent.Peer{Inst: peer.Peer.Inst, Address: peer.Peer.Address}, r)
+			peer.Status, peer.Took = peer.Details.Status, m.Now().Sub(peer.Sent)
 		})
 	}
-	asking.Wait()
+	wg.Wait()
 	return all
 }
 
-// Diagnose is the status of all servers, and what is wrong. Without etcd no server is ready,
-// whatever Kubernetes told it last.
-func (l *Monitor) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Cause) {
-	return l.diagnose(ctx, true)
+// Diagnose returns the status of all servers and the causes of any problems. Without etcd no server is
+// ready, regardless of its last Node status.
+func (m *Monitor) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Cause) {
+	return m.diagnose(ctx, true)
 }
 
-func (l *Monitor) diagnose(ctx context.Context, person bool) ([]member.Status, []diagnosis.Cause) {
+func (m *Monitor) diagnose(ctx context.Context, interactive bool) ([]member.Status, []diagnosis.Cause) {
 	others := make(chan []session.Reply, 1)
 	go func() {
-		others <- l.lookAt(ctx, l.everybody(), session.StatusTimeout, agent.LookRequest{Person: person})
+		others <- m.queryPeers(ctx, m.allPeers(), session.StatusTimeout, agent.LookRequest{Person: interactive})
 	}()
-	own := l.checked(ctx, person)
-	all, listed := l.status.list(ctx, own, func(context.Context) []session.Reply { return <-others })
-	if !l.status.Settled() && own.Restore == "" {
-		return all, nil // each wait has its own sentence
+	own := m.checkedStatus(ctx, interactive)
+	all, listed := m.status.list(ctx, own, func(context.Context) []session.Reply { return <-others })
+	if !m.status.Settled() && own.Restore == "" {
+		return all, nil // while the cluster forms, each wait explains itself
 	}
 	causes := diagnosis.Of(all, listed || own.Role == member.NoRole)
 	down := slices.ContainsFunc(causes, func(c diagnosis.Cause) bool {
-		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !l.reachesAPI(ctx)
+		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !m.reachesAPI(ctx)
 	})
-	for i, one := range all {
-		if one.Phase == member.Ready && !one.Time.IsZero() && (down || one.Restore != "") {
+	for i, peer := range all {
+		if peer.Phase == member.Ready && !peer.Time.IsZero() && (down || peer.Restore != "") {
 			all[i].Phase, all[i].Since = member.Waiting, time.Time{}
 		}
-		if down && strings.HasPrefix(one.Problem, "reading node ") && !strings.Contains(one.Problem, "\n") {
-			all[i].Problem = "" // it only follows
+		if down && strings.HasPrefix(peer.Problem, "reading node ") && !strings.Contains(peer.Problem, "\n") {
+			all[i].Problem = "" // only a symptom of the outage
 		}
-		if strings.HasPrefix(one.Waiting, waitsForNode) && (down || diagnosis.Explains(causes, one.Name)) {
-			all[i].Waiting = "Kubernetes to call this node Ready, once the problem above is solved"
+		if strings.HasPrefix(peer.Waiting, waitingForNode) && (down || diagnosis.Explains(causes, peer.Name)) {
+			all[i].Waiting = "this node to become Ready once the problem above is fixed"
 		}
 	}
 	return all, causes
 }
 
-// reachesAPI tells control planes that are off from those whose agents are.
-func (l *Monitor) reachesAPI(ctx context.Context) bool {
+// reachesAPI distinguishes control planes that are down from those where only the agent is down.
+func (m *Monitor) reachesAPI(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout/4)
 	defer cancel()
-	_, err := l.status.kubernetes.NodeState(ctx, l.Board.Read().Name)
+	_, err := m.status.kubernetes.NodeState(ctx, m.Board.Read().Name)
 	return err == nil
 }
 
-// CallBack has some other servers try ports of this one, and returns by name which did not answer.
-func (l *Monitor) CallBack(ctx context.Context, ports []uint16) map[string][]uint16 {
-	some := slices.DeleteFunc(l.everybody(), func(a session.Reply) bool { return a.Unreachable })
+// CallBack asks some other servers to connect to this server's ports, and returns the unreachable
+// ports by server name.
+func (m *Monitor) CallBack(ctx context.Context, ports []uint16) map[string][]uint16 {
+	some := slices.DeleteFunc(m.allPeers(), func(a session.Reply) bool { return a.Unreachable })
 	slices.SortStableFunc(some, func(a, b session.Reply) int {
 		return strings.Compare(fmt.Sprint(b.Peer.ControlPlane), fmt.Sprint(a.Peer.ControlPlane))
 	})
 	unreached := map[string][]uint16{}
-	for _, one := range l.lookAt(ctx, some[:min(len(some), 8)], session.StatusTimeout+time.Second/4, agent.LookRequest{Reach: ports}) {
-		if one.Err == nil && one.Status.Health != nil && one.Status.Health.Addresses != nil { // else its agent is an earlier one
-			unreached[one.Status.Name] = one.Details.Unreached
+	for _, peer := range m.queryPeers(ctx, some[:min(len(some), 8)], session.StatusTimeout+time.Second/4, agent.LookRequest{Reach: ports}) {
+		if peer.Err == nil && peer.Status.Health != nil && peer.Status.Health.Addresses != nil { // agents of earlier releases do not probe
+			unreached[peer.Status.Name] = peer.Details.Unreached
 		}
 	}
 	return unreached
 }
 
-// Archive is what one server gave for support, or why it did not.
+// Archive is one server's support archive, or the error from collecting it.
 type Archive struct {
 	Name  string `json:"name"`
 	Data  []byte `json:"data,omitempty"`
 	Error string `json:"error,omitempty"`
 }
 
-// Archives asks all other servers for theirs.
-func (l *Monitor) Archives(ctx context.Context) (all []Archive, err error) {
-	if !l.IsControlPlane() {
-		return nil, fmt.Errorf("%w: only a control plane gets the journals of other servers", agent.ErrRefused)
+// Archives collects the support archives of all other servers.
+func (m *Monitor) Archives(ctx context.Context) (all []Archive, err error) {
+	if !m.IsControlPlane() {
+		return nil, fmt.Errorf("%w: only control planes may collect journals from other servers", agent.ErrRefused)
 	}
-	for some := range slices.Chunk(l.everybody(), 50) {
-		for _, one := range l.lookAt(ctx, some, 30*time.Second, agent.LookRequest{Support: true}) {
-			a := Archive{Name: one.Peer.Address.String(), Data: one.Details.Support}
-			if one.Err != nil {
-				a.Error = one.Err.Error()
+	for some := range slices.Chunk(m.allPeers(), 50) {
+		for _, peer := range m.queryPeers(ctx, some, 30*time.Second, agent.LookRequest{Support: true}) {
+			a := Archive{Name: peer.Peer.Address.String(), Data: peer.Details.Support}
+			if peer.Err != nil {
+				a.Error = peer.Err.Error()
 			} else {
-				a.Name = member.NameOf(one.Peer.Inst, one.Status.Name)
+				a.Name = member.NameOf(peer.Peer.Inst, peer.Status.Name)
 			}
 			all = append(all, a)
 		}

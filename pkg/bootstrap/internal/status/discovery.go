@@ -13,18 +13,18 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Discovery is how the search for other servers stands, with the servers that
-// gossip sees at what was found.
-func (s *Reporter) Discovery(ctx context.Context) (member.Discovery, error) {
-	if !s.Connected.Load() {
-		return member.Discovery{}, fmt.Errorf("this server does not look for others yet: it is in phase %s: %w", s.Board.Read().Phase, agent.ErrNotReady)
+// Discovery returns the state of peer discovery, including the server that gossip sees at each
+// discovered address.
+func (r *Reporter) Discovery(ctx context.Context) (member.Discovery, error) {
+	if !r.Connected.Load() {
+		return member.Discovery{}, fmt.Errorf("discovery has not started yet: this server is in phase %s: %w", r.Board.Read().Phase, agent.ErrNotReady)
 	}
-	return named(s.Fabric.Search.Report(), s.Fabric.Gossip.Peers(), s.Servers(ctx), s.Self.Inst, s.Now()), nil
+	return withServers(r.Fabric.Search.Report(), r.Fabric.Gossip.Peers(), r.Servers(ctx), r.Self.Inst, r.Now()), nil
 }
 
-// named adds to what was found who is there. Members that only gossip told of are
-// added.
-func named(d member.Discovery, inSight []seam.Peer, servers []member.Status, self string, now time.Time) member.Discovery {
+// withServers adds the identity of the server at each discovered address, and appends the members that
+// are known only through gossip.
+func withServers(d member.Discovery, reachable []seam.Peer, servers []member.Status, self string, now time.Time) member.Discovery {
 	names := map[string]string{}
 	for _, s := range servers {
 		names[s.Inst] = s.Name
@@ -33,7 +33,7 @@ func named(d member.Discovery, inSight []seam.Peer, servers []member.Status, sel
 	for i, f := range d.Found {
 		at[f.Address] = i
 	}
-	for _, p := range inSight {
+	for _, p := range reachable {
 		if p.Inst == self {
 			continue
 		}
@@ -50,14 +50,13 @@ func named(d member.Discovery, inSight []seam.Peer, servers []member.Status, sel
 	return d
 }
 
-// searchProblems are the ways of discovery that fail, while servers still look for
-// each other.
-func (s *Reporter) searchProblems() []string {
-	if s.Board.Read().Decree.State == string(election.PhaseSealed) {
+// discoveryProblems lists the discovery methods that are failing while the cluster forms.
+func (r *Reporter) discoveryProblems() []string {
+	if r.Board.Read().Decree.State == string(election.PhaseSealed) {
 		return nil
 	}
 	var out []string
-	for _, w := range s.Fabric.Search.Report().Ways {
+	for _, w := range r.Fabric.Search.Report().Ways {
 		if w.Problem != "" && w.Resting == "" {
 			out = append(out, fmt.Sprintf("discovery by %s: %s", w.Name, w.Problem))
 		}

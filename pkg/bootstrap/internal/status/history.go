@@ -11,46 +11,47 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-func (l *Monitor) marks() []member.Mark {
+func (m *Monitor) marks() []member.Mark {
 	var earlier []member.Mark
-	if kept := l.earlier.Load(); kept != nil {
+	if kept := m.earlier.Load(); kept != nil {
 		earlier = *kept
 	}
-	return l.Board.History(earlier)
+	return m.Board.History(earlier)
 }
 
-// RecordTimeline writes them beside the flow, so that no step waits for the disk.
-func (l *Monitor) RecordTimeline(ctx context.Context) error {
-	l.earlier.Store(new(l.doctor.Marks()))
+// RecordTimeline persists the timeline in the background, so that no boot step waits for the disk.
+func (m *Monitor) RecordTimeline(ctx context.Context) error {
+	m.earlier.Store(new(m.doctor.Marks()))
 	for last := false; !last; {
 		select {
 		case <-ctx.Done():
 			last = true
-		case <-l.Board.NewMarks():
-			last = session.Sleep(ctx, time.Second) != nil // more come at once
+		case <-m.Board.NewMarks():
+			last = session.Sleep(ctx, time.Second) != nil // batch marks that arrive together
 		}
-		if err := l.doctor.KeepMarks(l.marks()); err != nil {
-			l.Log.Debug("keeping the timeline", "error", err)
+		if err := m.doctor.KeepMarks(m.marks()); err != nil {
+			m.Log.Debug("saving the timeline", "error", err)
 		}
 	}
 	return nil
 }
 
-// Histories is what all servers that answer did when, by this server's clock.
-func (l *Monitor) Histories(ctx context.Context) []member.History {
-	own := l.Board.Read()
-	all := []member.History{{Name: own.Name, Role: own.Role, Marks: l.marks()}}
-	for _, one := range l.lookAt(ctx, l.everybody(), session.StatusTimeout, agent.LookRequest{Marks: true}) {
-		if one.Err != nil || len(one.Details.Marks) == 0 {
+// Histories returns the timelines of all servers that respond, adjusted to this server's clock.
+func (m *Monitor) Histories(ctx context.Context) []member.History {
+	own := m.Board.Read()
+	all := []member.History{{Name: own.Name, Role: own.Role, Marks: m.marks()}}
+	for _, peer := range m.queryPeers(ctx, m.allPeers(), session.StatusTimeout, agent.LookRequest{Marks: true}) {
+		if peer.Err != nil || len(peer.Details.Marks) == 0 {
 			continue
 		}
-		marks := session.TrimHistory(slices.Clone(one.Details.Marks))
-		// Its clock was read between question and answer. What fits into that is no difference.
-		ahead := max(one.Status.Time.Sub(one.Sent.Add(one.Took)), 0) + min(one.Status.Time.Sub(one.Sent), 0)
+		marks := session.TrimHistory(slices.Clone(peer.Details.Marks))
+		// The peer read its clock between request and response, so an offset within that window counts
+		// as zero.
+		ahead := max(peer.Status.Time.Sub(peer.Sent.Add(peer.Took)), 0) + min(peer.Status.Time.Sub(peer.Sent), 0)
 		for i := range marks {
 			marks[i].At = marks[i].At.Add(-ahead)
 		}
-		all = append(all, member.History{Name: member.NameOf(one.Peer.Inst, one.Status.Name), Role: one.Status.Role, Marks: marks})
+		all = append(all, member.History{Name: member.NameOf(peer.Peer.Inst, peer.Status.Name), Role: peer.Status.Role, Marks: marks})
 	}
 	slices.SortFunc(all, func(a, b member.History) int { return cmp.Compare(a.Name, b.Name) })
 	return all

@@ -13,23 +13,23 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// watchEvery is how often a server checks itself while nobody asks.
-const watchEvery = 15 * time.Second
+// selfCheckInterval is how often a server checks itself in the background.
+const selfCheckInterval = 15 * time.Second
 
-// Run tells the first line of the diagnosis to whoever looks at this server. It asks the others
-// only when something seems wrong from here twice in a row, since programs restart, and in a large
-// cluster seldom: all see the same.
-func (l *Monitor) Run(ctx context.Context) error {
+// Run shows the most urgent problem on this server's console and in its service status. It queries the
+// other servers only if the local checks fail twice in a row, because components restart. In a large
+// cluster it does so rarely, because all servers see the same problem.
+func (m *Monitor) Run(ctx context.Context) error {
 	var shown, reported *string
 	var due, reportDue time.Time
-	for session.Sleep(ctx, watchEvery) == nil {
-		if !l.Connected.Load() || !l.status.Settled() || !l.Fabric.Trust.Enrolled() {
+	for session.Sleep(ctx, selfCheckInterval) == nil {
+		if !m.Connected.Load() || !m.status.Settled() || !m.Fabric.Trust.Enrolled() {
 			continue
 		}
 		var causes []diagnosis.Cause
-		inSight, unseen := l.sight()
-		switch pause := time.Duration(max(1, len(inSight)+len(unseen))) * time.Second; {
-		case !l.troubled(ctx, len(unseen) > 0):
+		reachable, unseen := m.reachability()
+		switch pause := time.Duration(max(1, len(reachable)+len(unseen))) * time.Second; {
+		case !m.suspectsProblem(ctx, len(unseen) > 0):
 			due = time.Time{}
 		case due.IsZero():
 			due = time.Now().Add(rand.N(pause))
@@ -38,23 +38,23 @@ func (l *Monitor) Run(ctx context.Context) error {
 			continue
 		default:
 			due = time.Now().Add(pause)
-			_, causes = l.diagnose(ctx, false)
+			_, causes = m.diagnose(ctx, false)
 		}
-		l.causes.Store(&causes)
+		m.causes.Store(&causes)
 		line, own := "", ""
 		for _, c := range slices.Backward(causes) {
-			if line = c.Text; slices.Contains(c.Servers, l.Self.Node.Name) {
+			if line = c.Text; slices.Contains(c.Servers, m.Self.Node.Name) {
 				own = c.Text
 			}
 		}
 		if shown == nil || !session.EqualIgnoringTimes(*shown, line) {
 			shown = &line
-			l.show(ctx, line)
+			m.show(ctx, line)
 		}
 		if (reported == nil || !session.EqualIgnoringTimes(*reported, own)) && time.Now().After(reportDue) {
-			if l.report(ctx, own) == nil {
+			if m.report(ctx, own) == nil {
 				reported = &own
-			} else { // the control planes are down, or of an earlier release
+			} else { // the control planes are down, or run an earlier release
 				reportDue = time.Now().Add(2 * time.Minute)
 			}
 		}
@@ -62,41 +62,41 @@ func (l *Monitor) Run(ctx context.Context) error {
 	return nil
 }
 
-// report has a control plane show it on this server's node.
-func (l *Monitor) report(ctx context.Context, problem string) error {
+// report asks a control plane to show the problem on this server's Node.
+func (m *Monitor) report(ctx context.Context, problem string) error {
 	ctx, cancel := context.WithTimeout(ctx, session.MaxRetryDelay)
 	defer cancel()
-	_, err := l.upkeep.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepProblem, Text: problem})
+	_, err := m.upkeep.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepProblem, Text: problem})
 	return err
 }
 
-func (l *Monitor) troubled(ctx context.Context, missing bool) bool {
-	failed, own := l.failed(ctx, seam.Asked{}), l.Board.Read()
-	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || l.status.system.FullDisk() != "" || missing ||
+func (m *Monitor) suspectsProblem(ctx context.Context, missing bool) bool {
+	failed, own := m.failedChecks(ctx, seam.Asked{}), m.Board.Read()
+	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || m.status.system.FullDisk() != "" || missing ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 
-func (l *Monitor) show(ctx context.Context, cause string) {
-	line := "muster: this server sees no problem; bootstrap status shows all servers."
+func (m *Monitor) show(ctx context.Context, cause string) {
+	line := "muster: no problems detected on this server; run bootstrap status to see all servers."
 	if cause != "" {
 		cause = "PROBLEM: " + session.Sanitise(cause, 1000)
 		line = "muster: " + cause
-		l.Log.Warn("diagnosis", "first", cause)
+		m.Log.Warn("diagnosis", "first", cause)
 	}
-	l.Board.SetAlarm(cause)
-	if err := l.doctor.Notice(ctx, line); err != nil {
-		l.Log.Debug("writing to the console", "error", err)
+	m.Board.SetAlarm(cause)
+	if err := m.doctor.Notice(ctx, line); err != nil {
+		m.Log.Debug("writing to the console", "error", err)
 	}
 }
 
-// Measured is what the metrics are made of: this server's status, and the causes that it saw last.
-// It asks no other server.
-func (l *Monitor) Measured(ctx context.Context) (own member.Status, causes []string) {
-	failed := l.failed(ctx, seam.Asked{})
-	if own = l.status.Status(ctx); own.Health != nil {
+// Measured returns the input for the metrics: this server's status and the last diagnosed causes. It
+// queries no other server.
+func (m *Monitor) Measured(ctx context.Context) (own member.Status, causes []string) {
+	failed := m.failedChecks(ctx, seam.Asked{})
+	if own = m.status.Status(ctx); own.Health != nil {
 		own.Health.Failed = failed
 	}
-	if last := l.causes.Load(); last != nil {
+	if last := m.causes.Load(); last != nil {
 		for _, c := range *last {
 			causes = append(causes, string(c.Kind))
 		}

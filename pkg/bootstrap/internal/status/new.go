@@ -18,7 +18,7 @@ type Deps struct {
 	System     seam.System
 	Etcd       seam.EtcdData
 	Doctor     seam.Doctor
-	Kubernetes statusAPI
+	Kubernetes kubernetesAPI
 	Speaker    speakerControl
 	Roles      roleProblems
 	Spec       *rollout.SpecState
@@ -29,11 +29,11 @@ type Deps struct {
 	// Removed reports whether the cluster has removed this server.
 	Removed func(context.Context, election.Decree) (bool, error)
 	// Expired names an expired certificate that explains a failed request, or returns "".
-	Expired func(refused error) string
+	Expired func(requestErr error) string
 }
 
-// statusAPI reads this server's node, and registers it again if it was deleted.
-type statusAPI interface {
+// kubernetesAPI reads this server's node, and registers it again if it was deleted.
+type kubernetesAPI interface {
 	NodeCA() string
 	NodeState(ctx context.Context, name string) (plan.NodeState, error)
 	EtcdMembers(ctx context.Context) ([]plan.EtcdMember, error)
@@ -55,20 +55,20 @@ type roleProblems interface {
 
 // Components are the components of this package.
 type Components struct {
-	Reporter *Reporter
-	Monitor  *Monitor
-	Node     *nodeWatch
+	Reporter *Reporter    // reports the status of this server and the others
+	Monitor  *Monitor     // diagnoses problems and records the timeline
+	Node     *NodeWatcher // watches this server's Node
 }
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
 	r := &Reporter{
 		Session: s, network: d.Network, kubernetes: d.Kubernetes, system: d.System, etcd: d.Etcd,
-		known: d.Spec, roles: d.Roles, joinPolicy: d.JoinPolicy, restoreProblem: d.RestoreProblem,
+		spec: d.Spec, roles: d.Roles, joinPolicy: d.JoinPolicy, restoreProblem: d.RestoreProblem,
 	}
 	return Components{
 		Reporter: r,
 		Monitor:  &Monitor{Session: s, status: r, doctor: d.Doctor, speaker: d.Speaker, upkeep: d.Upkeep},
-		Node:     &nodeWatch{Session: s, nodes: d.Kubernetes, speaker: d.Speaker, removed: d.Removed, expired: d.Expired},
+		Node:     &NodeWatcher{Session: s, nodes: d.Kubernetes, speaker: d.Speaker, removed: d.Removed, expired: d.Expired},
 	}
 }

@@ -12,54 +12,53 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// nodeWatch watches that this server's node is Ready, and has it made again when somebody
-// deleted it.
-type nodeWatch struct {
+// NodeWatcher tracks whether this server's node is Ready, and recreates the node if it was deleted.
+type NodeWatcher struct {
 	*session.Session
-	nodes   statusAPI
+	nodes   kubernetesAPI
 	removed func(context.Context, election.Decree) (bool, error)
-	expired func(refused error) string
+	expired func(requestErr error) string
 	speaker speakerControl
 }
 
-// Run returns at the end of ctx. That the node is Ready is all that is left to wait for.
-// A node that was is asked a few times before it is called anything else: an API server
-// that is slow for a moment is no news.
-func (n *nodeWatch) Run(ctx context.Context) error {
-	const settled, watching, patience = 15 * time.Second, time.Second, 3
-	var gone time.Time // since when there is no node
+// Run watches the node until ctx is cancelled. Node readiness is the last thing that a server waits
+// for. A Ready node must fail several checks before the phase changes, so that a briefly slow API
+// server goes unreported.
+func (w *NodeWatcher) Run(ctx context.Context) error {
+	const readyInterval, pollInterval, maxMissed = 15 * time.Second, time.Second, 3
+	var missingAt time.Time // when the node was first seen missing
 	for missed := 0; ; missed++ {
-		node, err := n.nodes.NodeState(ctx, n.Self.Node.Name)
-		gone = missingSince(gone, node, err)
-		if err == nil && node.Cordoned != n.Board.Read().Cordoned {
-			n.Board.Update(func(s *member.Status) { s.Cordoned = node.Cordoned })
+		node, err := w.nodes.NodeState(ctx, w.Self.Node.Name)
+		missingAt = missingSince(missingAt, node, err)
+		if err == nil && node.Cordoned != w.Board.Read().Cordoned {
+			w.Board.Update(func(s *member.Status) { s.Cordoned = node.Cordoned })
 		}
-		pause := watching
-		switch was := n.Board.Read().Phase == member.Ready; {
+		pause := pollInterval
+		switch was := w.Board.Read().Phase == member.Ready; {
 		case node.EtcdFull:
 			if was {
-				n.Board.Enter(member.Waiting)
+				w.Board.Enter(member.Waiting)
 			}
-			n.Board.SetWaiting(membership.EtcdFull)
+			w.Board.SetWaiting(membership.EtcdFull)
 		case node.Missing || node.Incomplete:
 			if was {
-				n.Board.Enter(member.Waiting)
+				w.Board.Enter(member.Waiting)
 			}
-			if err := n.bringBack(ctx, gone); err != nil && ctx.Err() == nil {
-				n.Board.SetProblem(err)
+			if err := w.recreate(ctx, missingAt); err != nil && ctx.Err() == nil {
+				w.Board.SetProblem(err)
 			}
-			pause = deletedFor // one that was removed asks for ever
+			pause = recreateDelay // a removed server polls forever
 		case node.Ready:
-			n.Board.Enter(member.Ready)
-			missed, pause = 0, settled
-		case was && missed < patience:
+			w.Board.Enter(member.Ready)
+			missed, pause = 0, readyInterval
+		case was && missed < maxMissed:
 		default:
 			if was {
-				n.Board.Enter(member.Waiting)
+				w.Board.Enter(member.Waiting)
 			}
-			n.Board.SetWaiting(n.NotReady(ctx, err))
+			w.Board.SetWaiting(w.NotReady(ctx, err))
 			if err != nil {
-				n.Board.SetProblem(err)
+				w.Board.SetProblem(err)
 			}
 		}
 		if err := session.Sleep(ctx, pause); err != nil {
@@ -68,14 +67,14 @@ func (n *nodeWatch) Run(ctx context.Context) error {
 	}
 }
 
-// NotReady says what a node waits for that is not Ready, and what a person may do. problem
-// is what came of asking Kubernetes for it.
-func (n *nodeWatch) NotReady(ctx context.Context, problem error) string {
-	if ended := n.expired(problem); ended != "" {
-		return "Kubernetes to call this node Ready: " + ended
+// NotReady describes what a node that is not Ready is waiting for, and what the operator can do.
+// problem is the error from reading the node.
+func (w *NodeWatcher) NotReady(ctx context.Context, problem error) string {
+	if expiry := w.expired(problem); expiry != "" {
+		return "this node to become Ready: " + expiry
 	}
-	if problem != nil && n.Board.Read().Role == member.ControlPlane {
-		if members, err := n.nodes.EtcdMembers(ctx); err == nil {
+	if problem != nil && w.Board.Read().Role == member.ControlPlane {
+		if members, err := w.nodes.EtcdMembers(ctx); err == nil {
 			if lost := membership.EtcdQuorumLost(members); lost != "" {
 				return lost
 			}
@@ -84,61 +83,63 @@ func (n *nodeWatch) NotReady(ctx context.Context, problem error) string {
 	if problem != nil {
 		return WaitingForAPI
 	}
-	return waitsForNode + n.Self.Node.Name + " says why it does not"
+	return waitingForNode + w.Self.Node.Name + " shows the reason"
 }
 
-const waitsForNode = "Kubernetes to call this node Ready; kubectl describe node "
+// waitingForNode is matched as a prefix of other servers' status, also by agents of earlier releases.
+const waitingForNode = "Kubernetes to call this node Ready; kubectl describe node "
 
-const WaitingForAPI = `the Kubernetes API to answer; see docs/runbook.md, "kubectl gets no answer"`
+// WaitingForAPI is the wait that is shown while the node cannot be read from the Kubernetes API.
+const WaitingForAPI = `the Kubernetes API to respond; see docs/runbook.md, "kubectl gets no answer"`
 
-// deletedFor is how long Kubernetes must say, without a break, that this server's node
-// is not there before it is made again: a node may be deleted to be written anew.
-const deletedFor = 5 * time.Second
+// recreateDelay is how long this server's node must be continuously missing before it is recreated,
+// because an operator may delete a node in order to replace the object.
+const recreateDelay = 5 * time.Second
 
-// deletion is what a server knows whose node somebody deleted.
+// deletion is what a server knows about its deleted node.
 type deletion struct {
-	For     time.Duration // Kubernetes has said so without a break
-	Removed bool          // the cluster took this server out
-	Unknown error         // why nobody says whether it did
+	For     time.Duration // how long the node has been continuously missing
+	Removed bool          // the server was removed from the cluster
+	Unknown error         // why Removed could not be determined
 }
 
-// decide says whether the node comes back now, and what the server waits for.
-func (d deletion) decide(name string) (back bool, waits string) {
+// decide reports whether to recreate the node now, and what the server is waiting for.
+func (d deletion) decide(name string) (due bool, waitingFor string) {
 	switch {
 	case d.Removed:
-		return false, "nothing: this server was removed from the cluster; to bring it back as a new server, run bootstrap reset --yes and reboot"
+		return false, "nothing: this server was removed from the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 	case d.Unknown != nil:
-		return false, fmt.Sprintf("a control plane to say whether this server is still a member; its node %s was deleted, and is created again if so; power one on if none answers", name)
+		return false, fmt.Sprintf("a control plane to confirm that this server is still a member before its deleted node %s is recreated; if no control plane is running, power one on", name)
 	}
-	return d.For >= deletedFor, fmt.Sprintf("its node %s to be created again, because somebody deleted it; to remove a server permanently, run bootstrap leave on it", name)
+	return d.For >= recreateDelay, fmt.Sprintf("node %s to be recreated after it was deleted; to remove a server permanently, run bootstrap leave on it", name)
 }
 
-// bringBack has the node of this server made again, once it is time for that. since is
-// when it was first seen to be missing; zero says that it is there, half made.
-func (n *nodeWatch) bringBack(ctx context.Context, since time.Time) error {
+// recreate registers this server's node again once that is due. since is when the node was first seen
+// missing, or zero if it exists but is incomplete.
+func (w *NodeWatcher) recreate(ctx context.Context, since time.Time) error {
 	if !since.IsZero() {
 		d := deletion{For: time.Since(since)}
-		d.Removed, d.Unknown = n.removed(ctx, n.Fence.Decree())
+		d.Removed, d.Unknown = w.removed(ctx, w.Fence.Decree())
 		if d.Removed {
-			n.speaker.Disable(ctx)
+			w.speaker.Disable(ctx)
 		}
-		back, waits := d.decide(n.Self.Node.Name)
-		n.Board.SetWaiting(waits)
-		if !back {
+		due, waitingFor := d.decide(w.Self.Node.Name)
+		w.Board.SetWaiting(waitingFor)
+		if !due {
 			return d.Unknown
 		}
-		n.Log.Warn("this server's node was deleted from Kubernetes and is created again", "node", n.Self.Node.Name)
+		w.Log.Warn("this server's node was deleted from Kubernetes and is created again", "node", w.Self.Node.Name)
 	}
-	return n.nodes.Return(ctx, n.Self.Node, n.Board.Read().Role == member.ControlPlane)
+	return w.nodes.Return(ctx, w.Self.Node, w.Board.Read().Role == member.ControlPlane)
 }
 
-// CheckRemoved asks until somebody knows whether the cluster took this server out while its
-// agent was down: the speaker may still run by the plan of the member that it was.
-func (n *nodeWatch) CheckRemoved(ctx context.Context, d election.Decree) error {
+// CheckRemoved retries until it learns whether this server was removed while its agent was down. If
+// so, it disables the speaker, which may still be announcing the former member's addresses.
+func (w *NodeWatcher) CheckRemoved(ctx context.Context, d election.Decree) error {
 	for {
-		removed, err := n.removed(ctx, d)
+		removed, err := w.removed(ctx, d)
 		if removed {
-			n.speaker.Disable(ctx)
+			w.speaker.Disable(ctx)
 		}
 		if err == nil || session.Sleep(ctx, session.MaxRetryDelay) != nil {
 			return nil
@@ -146,7 +147,7 @@ func (n *nodeWatch) CheckRemoved(ctx context.Context, d election.Decree) error {
 	}
 }
 
-// missingSince keeps since when a node is missing.
+// missingSince returns when the node was first seen missing, or zero if it is not known to be missing.
 func missingSince(since time.Time, node plan.NodeState, err error) time.Time {
 	switch {
 	case err != nil || !node.Missing:

@@ -14,14 +14,14 @@ func TestDeletionDecides(t *testing.T) {
 		back  bool
 		waits string
 	}{
-		{"just now", deletion{For: time.Second}, false, "its node w2 to be created again"},
-		{"for a while", deletion{For: deletedFor}, true, "its node w2 to be created again"},
+		{"just now", deletion{For: time.Second}, false, "node w2 to be recreated"},
+		{"for a while", deletion{For: recreateDelay}, true, "node w2 to be recreated"},
 		{"removed", deletion{For: time.Hour, Removed: true}, false, "nothing: this server was removed"},
-		{"nobody says", deletion{For: time.Hour, Unknown: errors.New("no answer")}, false, "a control plane to say"},
+		{"membership unknown", deletion{For: time.Hour, Unknown: errors.New("no answer")}, false, "a control plane to confirm"},
 	} {
 		back, waits := c.d.decide("w2")
 		if back != c.back || !strings.HasPrefix(waits, c.waits) {
-			t.Errorf("%s: back %t, waits for %q", c.name, back, waits)
+			t.Errorf("%s: recreate %t, waits for %q", c.name, back, waits)
 		}
 	}
 }

@@ -21,55 +21,56 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Reporter says how this server is, and the others that it knows of.
+// Reporter reports the status of this server and of the others that it knows.
 type Reporter struct {
 	*session.Session
 	network        seam.Network
-	kubernetes     statusAPI
-	known          *rollout.SpecState
+	kubernetes     kubernetesAPI
+	spec           *rollout.SpecState
 	roles          roleProblems
 	restoreProblem func() string
 	joinPolicy     func() *member.DoorStatus
 	system         seam.System
 	etcd           seam.EtcdData
-	origin         atomic.Pointer[string] // what is to be said of this instance's beginning
+	origin         atomic.Pointer[string] // see SetOrigin
 }
 
-// SetOrigin records a note on how this instance began, which status shows until the node is Ready.
-func (s *Reporter) SetOrigin(text string) { s.origin.Store(&text) }
+// SetOrigin records a note on how this instance was created, which status shows until the node is
+// Ready.
+func (r *Reporter) SetOrigin(text string) { r.origin.Store(&text) }
 
-// Status is what this server says of itself.
-func (s *Reporter) Status(ctx context.Context) member.Status {
-	health := s.health(ctx)
-	status := s.Board.Read()
+// Status returns this server's status.
+func (r *Reporter) Status(ctx context.Context) member.Status {
+	health := r.health(ctx)
+	status := r.Board.Read()
 	status.Health = health
-	status.Time = s.Now()
-	status.Spec, _ = s.known.Read()
-	if found, err := s.network.Addresses(); err == nil {
+	status.Time = r.Now()
+	status.Spec, _ = r.spec.Read()
+	if found, err := r.network.Addresses(); err == nil {
 		status.Network.ElasticIPs = found
 	}
 	if status.Waiting == "" && status.Phase == member.RollCall {
 		status.Waiting = "the roll call"
 	}
 	var texts []string
-	if origin := s.origin.Load(); origin != nil && status.Phase != member.Ready {
+	if origin := r.origin.Load(); origin != nil && status.Phase != member.Ready {
 		texts = append(texts, *origin)
 	}
-	if s.Connected.Load() {
-		status.NodeCA, status.Door = s.kubernetes.NodeCA(), s.joinPolicy()
-		texts = append(texts, s.Fence.Problems()...)
-		texts = append(texts, s.roles.SurplusProblems()...)
-		texts = append(texts, s.searchProblems()...)
-		texts = append(texts, s.roles.EligibleProblems(status)...)
+	if r.Connected.Load() {
+		status.NodeCA, status.Door = r.kubernetes.NodeCA(), r.joinPolicy()
+		texts = append(texts, r.Fence.Problems()...)
+		texts = append(texts, r.roles.SurplusProblems()...)
+		texts = append(texts, r.discoveryProblems()...)
+		texts = append(texts, r.roles.EligibleProblems(status)...)
 	}
-	for _, text := range []string{s.Directory.Problem(), s.restoreProblem(), rollout.AgentProblem(status.Agent), s.known.Problem()} {
+	for _, text := range []string{r.Directory.Problem(), r.restoreProblem(), rollout.AgentProblem(status.Agent), r.spec.Problem()} {
 		if text != "" {
 			texts = append(texts, text)
 		}
 	}
 	for _, text := range texts {
 		if strings.Contains(status.Waiting, text) || strings.Contains(status.Problem, text) {
-			continue // said already
+			continue // already reported
 		}
 		if status.Problem != "" {
 			status.Problem += "\n"
@@ -79,117 +80,118 @@ func (s *Reporter) Status(ctx context.Context) member.Status {
 	return status
 }
 
-// StatusForAnybody is for a caller that has shown no more than the secret. Behind a closed door
-// that is what a server needs to join, or to restore.
-func (s *Reporter) StatusForAnybody(ctx context.Context) member.Status {
-	if !s.Connected.Load() || !s.Fabric.Keys.State().Closed {
-		return s.Status(ctx)
+// StatusForAnybody returns the status for a caller that has only proved knowledge of the cluster
+// secret. With a closed join policy, it is limited to what a server needs to join or to restore.
+func (r *Reporter) StatusForAnybody(ctx context.Context) member.Status {
+	if !r.Connected.Load() || !r.Fabric.Keys.State().Closed {
+		return r.Status(ctx)
 	}
-	own := s.Board.Read()
-	return member.Status{Member: own.Member, Since: own.Since, Time: s.Now(), Decree: own.Decree, Door: &member.DoorStatus{Keys: s.Fabric.Keys.State()}}
+	own := r.Board.Read()
+	return member.Status{Member: own.Member, Since: own.Since, Time: r.Now(), Decree: own.Decree, Door: &member.DoorStatus{Keys: r.Fabric.Keys.State()}}
 }
 
-// health is looked at when somebody asks, and costs an idle server nothing.
-func (s *Reporter) health(ctx context.Context) *member.Health {
-	if !s.Connected.Load() {
+// health is computed on demand, so it costs an idle server nothing.
+func (r *Reporter) health(ctx context.Context) *member.Health {
+	if !r.Connected.Load() {
 		return nil
 	}
-	h := &member.Health{Directory: s.Directory.Available.Load(), FullDisk: s.system.FullDisk()}
-	if own := s.Board.Read(); own.Role == member.ControlPlane && s.HasNode() {
-		ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout/4) // who asks must not take this server for silent
+	h := &member.Health{Directory: r.Directory.Available.Load(), FullDisk: r.system.FullDisk()}
+	if own := r.Board.Read(); own.Role == member.ControlPlane && r.HasNode() {
+		ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout/4) // respond before the caller times out
 		defer cancel()
-		h.Etcd = &s.etcd.Ask(ctx, own.Address)[0]
+		h.Etcd = &r.etcd.Ask(ctx, own.Address)[0]
 	}
 	return h
 }
 
-// Settled says that the cluster is formed as far as this server knows, so that
-// looking for peers may slow down.
-func (s *Reporter) Settled() bool {
-	return s.Board.Read().Decree.State == string(election.PhaseSealed)
+// Settled reports whether this server knows that the cluster has formed, so that peer discovery may
+// slow down.
+func (r *Reporter) Settled() bool {
+	return r.Board.Read().Decree.State == string(election.PhaseSealed)
 }
 
-// Alive feeds systemd's watchdog: the flow is alive as long as its locks are not
-// held for ever; what it waits for may take hours and is in status.
-func (s *Reporter) Alive() error {
-	s.Board.Read()
-	if s.Connected.Load() {
-		s.Fence.Decree()
+// Alive backs systemd's watchdog. It blocks only if the agent is deadlocked: ordinary waits may take
+// hours, and are shown in the status.
+func (r *Reporter) Alive() error {
+	r.Board.Read()
+	if r.Connected.Load() {
+		r.Fence.Decree()
 	}
 	return nil
 }
 
-// Servers is the status of every server that this one knows of, by name: those
-// that answer, those in sight that do not, and those only the directory knows.
-func (s *Reporter) Servers(ctx context.Context) []member.Status {
-	all, _ := s.list(ctx, s.Status(ctx), s.QueryAll)
+// Servers returns the status of every known server, sorted by name: those that respond, those that are
+// reachable but do not respond, and those that only the directory lists.
+func (r *Reporter) Servers(ctx context.Context) []member.Status {
+	all, _ := r.list(ctx, r.Status(ctx), r.QueryAll)
 	return all
 }
 
-// list goes by the members on this disk where the directory has not listed them.
-func (s *Reporter) list(ctx context.Context, own member.Status, ask func(context.Context) []session.Reply) (out []member.Status, listed bool) {
-	if out = []member.Status{own}; !s.Connected.Load() {
+// list implements Servers. If the directory lists no members, it uses the member list on disk, and
+// listed is false.
+func (r *Reporter) list(ctx context.Context, own member.Status, query func(context.Context) []session.Reply) (out []member.Status, listed bool) {
+	if out = []member.Status{own}; !r.Connected.Load() {
 		return out, false
 	}
 	seen, stopped := map[string]bool{own.Inst: true}, map[string]bool{}
-	asked := make(chan []session.Reply, 1)
-	go func() { asked <- ask(ctx) }()
-	rows := s.ListMembers(ctx)
+	replies := make(chan []session.Reply, 1)
+	go func() { replies <- query(ctx) }()
+	rows := r.ListMembers(ctx)
 	if listed = len(rows) > 0; !listed {
-		for _, m := range s.Fabric.Restore.Members() {
+		for _, m := range r.Fabric.Restore.Members() {
 			if !m.Removed {
 				rows = append(rows, member.Member{Inst: m.Inst, HW: m.HW, Name: m.Name, Address: m.Address, Role: m.Role})
 			}
 		}
 	}
-	for _, one := range <-asked {
-		stopped[one.Peer.Inst] = errors.Is(one.Err, syscall.ECONNREFUSED)
-		if seen[one.Peer.Inst] || one.Err != nil && one.Unreachable {
+	for _, reply := range <-replies {
+		stopped[reply.Peer.Inst] = errors.Is(reply.Err, syscall.ECONNREFUSED)
+		if seen[reply.Peer.Inst] || reply.Err != nil && reply.Unreachable {
 			continue
 		}
-		seen[one.Peer.Inst] = true
-		if one.Err != nil {
-			one.Status = unanswered(one, rows)
+		seen[reply.Peer.Inst] = true
+		if reply.Err != nil {
+			reply.Status = unresponsiveStatus(reply, rows)
 		}
-		out = append(out, one.Status)
+		out = append(out, reply.Status)
 	}
 	for _, row := range rows {
 		if !seen[row.Inst] {
-			out = append(out, s.outOfSight(row, own.Address))
+			out = append(out, r.unreachableStatus(row, own.Address))
 		}
 	}
 	for i := range out {
 		out[i].AgentStopped = stopped[out[i].Inst]
 	}
-	lagging(out)
+	explainLag(out)
 	slices.SortFunc(out, func(x, y member.Status) int {
 		return cmp.Or(cmp.Compare(x.Name, y.Name), cmp.Compare(x.Inst, y.Inst))
 	})
-	if own.Decree.State == string(election.PhaseSealed) && listed && !s.Joining() {
-		inSight := s.Fabric.Gossip.Peers()
-		out = append(out, missing(s.Cluster.Spec, out, inSight)...)
-		out = append(out, membership.MissingControlPlanes(s.Cluster.Spec, rows, inSight)...)
+	if own.Decree.State == string(election.PhaseSealed) && listed && !r.Joining() {
+		reachable := r.Fabric.Gossip.Peers()
+		out = append(out, missing(r.Cluster.Spec, out, reachable)...)
+		out = append(out, membership.MissingControlPlanes(r.Cluster.Spec, rows, reachable)...)
 	}
 	return out, listed
 }
 
-func (s *Reporter) outOfSight(row member.Member, from netip.Addr) member.Status {
-	text := "not in sight"
+func (r *Reporter) unreachableStatus(row member.Member, from netip.Addr) member.Status {
+	text := "unreachable"
 	if row.Phase != "" {
-		text += "; it was last in phase " + string(row.Phase)
+		text += "; last seen in phase " + string(row.Phase)
 	}
-	silent, _ := s.Absences.Silence(row.Inst, s.Now())
-	return member.Status{Member: row, SilentSince: s.Now().Add(-silent), Problem: fmt.Sprintf("%s: is it powered on, and does its network reach %s?", text, from)}
+	silent, _ := r.Absences.Silence(row.Inst, r.Now())
+	return member.Status{Member: row, SilentSince: r.Now().Add(-silent), Problem: fmt.Sprintf("%s: check that it is powered on and can reach %s", text, from)}
 }
 
-// missing is a line for the expected servers that nobody knows in a cluster that
-// was formed without them; before, the sentence of the wait for votes tells. Such a
-// server has no name yet. Its address is told where discovery lists it. Servers in
-// sight with joining user-data are none of the expected ones.
-func missing(spec cluster.Spec, known []member.Status, inSight []seam.Peer) []member.Status {
+// missing returns a status entry for the expected servers that a formed cluster has never seen. Before
+// the cluster forms, the wait for votes reports them. Such servers have no name yet, so the entry
+// lists their addresses if discovery has them. Reachable servers with joining user-data do not count
+// as expected servers.
+func missing(spec cluster.Spec, known []member.Status, reachable []seam.Peer) []member.Status {
 	hardware, at := map[string]bool{}, map[netip.Addr]bool{}
 	for _, s := range known {
-		joined := slices.ContainsFunc(inSight, func(p seam.Peer) bool { return p.Inst == s.Inst && p.Joining })
+		joined := slices.ContainsFunc(reachable, func(p seam.Peer) bool { return p.Inst == s.Inst && p.Joining })
 		if s.HW != "" && !joined {
 			hardware[s.HW] = true
 		}
@@ -199,7 +201,7 @@ func missing(spec cluster.Spec, known []member.Status, inSight []seam.Peer) []me
 	if n <= 0 {
 		return nil
 	}
-	text := fmt.Sprintf("%d of %d expected servers never answered, or were removed; the cluster was formed without them, they join when they are powered on", n, spec.Servers.Expect)
+	text := fmt.Sprintf("%d of %d expected servers never responded or were removed; the cluster was formed without them, and they will join when they are powered on", n, spec.Servers.Expect)
 	var silent []string
 	for _, d := range spec.Discovery {
 		for _, address := range d.Static {
@@ -209,14 +211,13 @@ func missing(spec cluster.Spec, known []member.Status, inSight []seam.Peer) []me
 		}
 	}
 	if len(silent) > 0 {
-		text += "; of the addresses in spec.discovery nobody is at " + strings.Join(silent, ", ")
+		text += "; no server was found at these addresses in spec.discovery: " + strings.Join(silent, ", ")
 	}
 	return []member.Status{{Problem: text}}
 }
 
-// lagging says of each server that answers why it does not run by the newest revision
-// of the spec that anybody knows.
-func lagging(servers []member.Status) {
+// explainLag sets the reason why each responding server is not on the newest known spec revision.
+func explainLag(servers []member.Status) {
 	var newest uint64
 	for _, s := range servers {
 		newest = max(newest, s.Spec.Newest)
@@ -230,30 +231,30 @@ func lagging(servers []member.Status) {
 		switch {
 		case s.Lag != "":
 		case servers[i].Phase == member.Ready:
-			s.Lag = fmt.Sprintf("it checks every %s, then saves the revision and restarts its agent", rollout.WorkerPollInterval)
+			s.Lag = fmt.Sprintf("the agent polls every %s, then saves the revision and restarts", rollout.WorkerPollInterval)
 		default:
-			s.Lag = "it takes the revision when it is a node of the cluster"
+			s.Lag = "the revision will be applied once the server has joined the cluster"
 		}
 	}
 }
 
-func unanswered(one session.Reply, rows []member.Member) member.Status {
-	status := member.Status{Member: member.Member{Inst: one.Peer.Inst, HW: one.Peer.HW, Address: one.Peer.Address, Name: one.Peer.Address.String()}}
+func unresponsiveStatus(reply session.Reply, rows []member.Member) member.Status {
+	status := member.Status{Member: member.Member{Inst: reply.Peer.Inst, HW: reply.Peer.HW, Address: reply.Peer.Address, Name: reply.Peer.Address.String()}}
 	for _, row := range rows {
-		if row.Inst == one.Peer.Inst {
+		if row.Inst == reply.Peer.Inst {
 			status.Member = row
 		}
 	}
-	status.SilentSince = one.Sent
-	status.Problem = "in sight but does not answer: " + one.Err.Error()
+	status.SilentSince = reply.Sent
+	status.Problem = "reachable, but its agent is not responding: " + reply.Err.Error()
 	return status
 }
 
-// AgentAnswer says which program answers, and whether this server is ready.
-func (s *Reporter) AgentAnswer() (sha256 string, ready bool, err error) {
-	st := s.Board.Read()
+// AgentAnswer returns the sha256 of the running agent, and whether this server is ready.
+func (r *Reporter) AgentAnswer() (sha256 string, ready bool, err error) {
+	st := r.Board.Read()
 	if st.Agent.SHA256 == "" {
-		return "", false, fmt.Errorf("the agent does not know its own program yet: %w", agent.ErrNotReady)
+		return "", false, fmt.Errorf("the agent has not identified its own binary yet: %w", agent.ErrNotReady)
 	}
-	return st.Agent.SHA256, st.Phase == member.Ready || s.AwaitsAgent.Load(), nil
+	return st.Agent.SHA256, st.Phase == member.Ready || r.AwaitsAgent.Load(), nil
 }

@@ -48,7 +48,7 @@ for program in userdata bootstrap; do
 	"$bin/$program" completion zsh | lay "share/zsh/site-functions/_$program"
 	"$bin/$program" completion fish | lay "share/fish/vendor_completions.d/$program.fish"
 done
-for page in README.md LICENSE docs/*.md docs/*/* docs/*.json; do
+for page in README.md CONTRIBUTING.md SECURITY.md LICENSE docs/*.md docs/*/* docs/*.json; do
 	[ ! -e "$page" ] || lay "share/doc/muster/$page" <"$page"
 done
 say "installed userdata and bootstrap in $to/bin"

@@ -53,9 +53,9 @@ func blocksOf(document string) []block {
 
 // looks check the files that a page's examples leave in their directory.
 var looks = map[string]func(t *testing.T, dir string){
-	"../docs/guide.md":        checkGuideJoinPolicy,
-	"../docs/user-data.md":    lookAtUserData,
-	"../docs/lab-metadata.md": lookAtLab,
+	"../docs/guide.md":     checkGuideJoinPolicy,
+	"../docs/user-data.md": lookAtUserData,
+	"../docs/testing.md":   lookAtLab,
 }
 
 // checkGuideJoinPolicy checks the guide's promise that the user-data alone stops admitting

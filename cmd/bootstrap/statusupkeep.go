@@ -41,7 +41,7 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	}
 	for _, s := range servers {
 		if s.Upkeep.State == member.UpkeepRolledBack {
-			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep does not go on\".\n", s.Name, s.Upkeep.Ordered)
+			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, s.Upkeep.Ordered)
 		}
 	}
 	if !caEnd.IsZero() {

@@ -57,7 +57,7 @@ spec:
     podSubnets: [172.16.0.0/12] # each node is allocated a /24
     serviceSubnets: [192.168.0.0/16]
     # Encrypt Secrets at rest in etcd. muster's snapshots include the Secrets encryption key. If you take
-    # your own snapshots, see docs/operations.md, "The key of Secrets".
+    # your own snapshots, see docs/operations.md, "The Secrets encryption key".
     encryptSecrets: true
 
   network:
@@ -82,7 +82,7 @@ spec:
   #   - {name: pools, file: pools.yaml}
 
   # To restore an etcd snapshot after losing all control planes, you need an age recipient (from age-keygen).
-  # For automatic OS reboots and maintenance windows, see docs/maintenance.md.
+  # For automatic OS reboots and maintenance windows, see docs/operations.md.
   # upkeep: {snapshots: {recipients: []}}
 
   # Agent ports. Change them if the defaults are already in use.

@@ -70,7 +70,7 @@ func TestUpkeepIsChecked(t *testing.T) {
 }
 
 func TestUpkeepInTheManual(t *testing.T) {
-	page, err := os.ReadFile("../../docs/maintenance.md")
+	page, err := os.ReadFile("../../docs/operations.md")
 	example := regexp.MustCompile(`\n      upkeep:\n(.+\n)+`).Find(page)
 	c, problems := Parse("c.yaml", []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
 	if err := errors.Join(err, Err(problems)); err != nil || c.Spec.Upkeep.Snapshots.S3.SecretAccessKey.Reveal() != "example" {

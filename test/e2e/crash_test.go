@@ -26,7 +26,7 @@ func TestCrash(t *testing.T) { crashRound(t, handful) }
 
 // TestCrashTable loses the power of a server at every point of its way into the
 // cluster, and expects one healthy cluster from each without an operator. make
-// crash-table runs it (MUSTER_E2E=crash) and prints the times of docs/testing.md.
+// crash-table runs it (MUSTER_E2E=crash) and prints the times of docs/figures.md.
 func TestCrashTable(t *testing.T) {
 	if os.Getenv("MUSTER_E2E") != "crash" {
 		t.Skip("MUSTER_E2E is not crash: make crash-table runs it, some 45 minutes")

@@ -1,6 +1,6 @@
 // Command labmetadata is a metadata service for a lab: it tells each server of an
 // inventory what it is, in the forms of Packet, EC2, OpenStack and NoCloud, with
-// faults on request. docs/lab-metadata.md describes it.
+// faults on request. docs/testing.md describes it.
 package main
 
 import (

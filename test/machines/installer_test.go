@@ -19,7 +19,7 @@ func netboot(t *testing.T, r *rack, flags ...string) (s *server, file string) {
 	return &server{rack: r, name: "second", host: 12, board: 12, more: disk(file, "raw")}, file
 }
 
-// chain writes the script of docs/disks.md.
+// chain writes the script of docs/images.md.
 func (r *rack) chain(t *testing.T, before string) {
 	write(t, r.dir+"/rack.ipxe", "#!ipxe\nset muster-url http://"+router+"\nset muster-disk /dev/vda\n"+before+"chain ${muster-url}/boot.ipxe\n")
 }

@@ -3,7 +3,7 @@
 // of Packet, EC2, OpenStack and NoCloud, and hands out its user-data. It can be told
 // to be slow, late, wrong or absent towards one server.
 //
-// docs/lab-metadata.md says how a lab uses it.
+// docs/testing.md says how a lab uses it.
 package metadata
 
 import (

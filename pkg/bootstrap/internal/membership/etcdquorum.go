@@ -12,7 +12,7 @@ import (
 
 // EtcdFull is the value of Status.Waiting while the etcd database is full. etcd then rejects writes,
 // however many members are running.
-const EtcdFull = "free space in etcd: the database is full (alarm NOSPACE), so Kubernetes cannot accept changes; see docs/runbook.md, under \"etcd is full\""
+const EtcdFull = "free space in etcd: the database is full (alarm NOSPACE), so Kubernetes cannot accept changes; see docs/runbook.md, \"etcd is full\""
 
 // EtcdQuorumLost returns a value for Status.Waiting that names the servers to power on if etcd has
 // lost quorum, and "" otherwise. Without quorum, the API servers cannot even report which members are
@@ -73,7 +73,7 @@ func etcdWithout(members []plan.EtcdMember, name string, address netip.Addr) (m 
 	case voters == 0:
 		err = fmt.Errorf("%w: %s is the only voting member", errEtcdQuorum, name)
 	case full:
-		err = fmt.Errorf("%w: the etcd database is full (alarm NOSPACE); free up space first, as described in docs/runbook.md, under \"etcd is full\"", errEtcdQuorum)
+		err = fmt.Errorf("%w: the etcd database is full (alarm NOSPACE); free up space first, as described in docs/runbook.md, \"etcd is full\"", errEtcdQuorum)
 	case healthy < need:
 		err = fmt.Errorf("%w: without %s, etcd would lose quorum (%d voters, %d healthy, %d required); start %s first", errEtcdQuorum, name, voters, healthy, need, strings.Join(unhealthy, ", "))
 	}

@@ -52,7 +52,7 @@ func (s *Session) ListMembers(ctx context.Context) []member.Member {
 }
 
 // ErrMembersUnknown is returned when the member list cannot be read from the directory.
-var ErrMembersUnknown = errors.New("cannot read the member list from the directory; see docs/runbook.md, \"The directory does not answer\"")
+var ErrMembersUnknown = errors.New("cannot read the member list from the directory; see docs/runbook.md, \"The directory is unavailable\"")
 
 // MemberStatuses returns the status of every member, as a basis for decisions: no member is omitted, and
 // names and roles come from the directory. An unreachable member has a zero Time.

@@ -90,7 +90,7 @@ func (w *NodeWatcher) NotReady(ctx context.Context, problem error) string {
 const waitingForNode = "Kubernetes to call this node Ready; kubectl describe node "
 
 // WaitingForAPI is the wait that is shown while the node cannot be read from the Kubernetes API.
-const WaitingForAPI = `the Kubernetes API to respond; see docs/runbook.md, "kubectl gets no answer"`
+const WaitingForAPI = `the Kubernetes API to respond; see docs/runbook.md, "kubectl cannot reach the API server"`
 
 // recreateDelay is how long this server's node must be continuously missing before it is recreated,
 // because an operator may delete a node in order to replace the object.

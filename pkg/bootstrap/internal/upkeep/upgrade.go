@@ -59,7 +59,7 @@ func (u *kubernetesUpgrade) due(ctx context.Context) (string, error) {
 		return "", err
 	case last.Stage == plan.UpgradeReturned && last.To == order.Version:
 		u.status.set(ctx, member.TaskUpgrade, member.UpkeepRolledBack)
-		return "", fmt.Errorf("%s; apply another version, or see docs/runbook.md, \"Upkeep does not go on\"", last.Why)
+		return "", fmt.Errorf("%s; apply another version, or see docs/runbook.md, \"Upkeep is stuck\"", last.Why)
 	case !u.fetched:
 		u.status.set(ctx, member.TaskUpgrade, member.UpkeepFetching)
 		err = u.programs.Fetch(ctx, order)

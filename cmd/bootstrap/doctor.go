@@ -105,6 +105,9 @@ func writeChecks(w io.Writer, checks []member.Check, all bool) {
 			if count[state]++; all || state != member.CheckOK {
 				text := strings.TrimSuffix(oneLine(c.Text)+". "+c.Remedy, ". ")
 				fmt.Fprintf(w, "%-4s  %-19s  %s\n", state, c.Name, strings.Join(wrap(text, 53), "\n"+strings.Repeat(" ", 27)))
+				if c.Runbook != "" {
+					fmt.Fprintf(w, "%27ssee %s\n", "", c.Runbook)
+				}
 			}
 		}
 	}

@@ -71,9 +71,9 @@ func writePeers(w io.Writer, list peerList) error {
 	for _, way := range list.Ways {
 		state := "active"
 		switch {
-		case way.Resting != "":
+		case way.IsPaused():
 			state = "paused"
-		case way.Problem != "":
+		case way.IsFailing():
 			state = "failing"
 		}
 		fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", way.Name, way.Found, ago(way.Tried, list.Time), state)

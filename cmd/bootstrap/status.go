@@ -114,7 +114,12 @@ func writeStatus(w io.Writer, list serverList, wide bool) error {
 	return nil
 }
 
-func writeCause(w io.Writer, c diagnosis.Cause) { fmt.Fprintln(w, "PROBLEM:", oneLine(c.Text)) }
+func writeCause(w io.Writer, c diagnosis.Cause) {
+	fmt.Fprintln(w, "PROBLEM:", oneLine(c.Text))
+	if c.Runbook != "" { // agents of earlier releases send none
+		fmt.Fprintln(w, "  see", c.Runbook)
+	}
+}
 
 // isNotice reports whether an entry is not a server, but the agent's note on servers that are missing.
 func isNotice(s member.Status) bool { return s.Member == member.Member{} && s.Time.IsZero() }
@@ -134,7 +139,7 @@ func writeRemarks(w io.Writer, s member.Status) {
 	if c := s.Certificates; c.Detail != "" {
 		fmt.Fprintf(w, "%s: certificates: %s\n", name, oneLine(c.Detail))
 	}
-	if s.Spared != "" {
+	if s.States().ScalingDown {
 		fmt.Fprintf(w, "%s is leaving the cluster: %s\n", name, oneLine(s.Spared))
 	}
 	writeDrain(w, name, s)
@@ -162,11 +167,11 @@ func writeRemarks(w io.Writer, s member.Status) {
 			fmt.Fprintf(w, "%s: BGP session to %s is down (%s): %s\n", name, p.Address, sessionState(p, s.Time), oneLine(cmp.Or(p.Reason, "no reason reported")))
 		}
 	}
-	explained := s.Restore != "" || s.Etcd != "" // why its API server is away
+	explained := s.States().Restoring || s.States().EtcdRejoining // why its API server is away
 	if v := s.Network.Services; v != nil && !v.LostSince.IsZero() && !explained {
 		fmt.Fprintf(w, "%s: the Kubernetes API has been unreachable for %s; still announcing the last known Services: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
 	}
-	if a := s.Assigning; a != nil && a.Problem != "" && !explained {
+	if a := s.Assigning; a != nil && a.IsFailing() && !explained {
 		fmt.Fprintf(w, "%s: Service address assignment has been failing for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))
 	}
 	if s.Network.OldSpeaker {
@@ -183,7 +188,7 @@ func servicesLine(all []member.Status) string {
 	var known *member.ServicesStatus
 	from, least, waiting := 0, "", 0
 	for _, s := range all {
-		if a := s.Assigning; a != nil && a.Problem == "" {
+		if a := s.Assigning; a != nil && !a.IsFailing() {
 			waiting = max(waiting, a.Waiting)
 		}
 		if v := s.Network.Services; v != nil {

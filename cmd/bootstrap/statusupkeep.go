@@ -65,7 +65,7 @@ func writeUpkeep(w io.Writer, name string, s member.Status) {
 	if u.Task != "" || u.Detail != "" {
 		fmt.Fprintf(w, "%s: %s\n", name, what)
 	}
-	if s.Etcd != "" {
+	if s.States().EtcdRejoining {
 		fmt.Fprintf(w, "%s: %s\n", name, oneLine(s.Etcd))
 	}
 	if s.Snapshots.Saving {

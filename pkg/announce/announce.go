@@ -297,7 +297,7 @@ func (a *announcer) status(ctx context.Context) (Status, error) {
 		j := slices.IndexFunc(a.plan.Peers, func(p plan.Peer) bool { return p.Address == s.Address })
 		if s.State != established && j >= 0 {
 			peer := a.plan.Peers[j]
-			st.Peers[i].Reason = reason(peer, gather(peer, a.plan.AS, a.speaker.dials.failure(peer.Address)))
+			st.Peers[i].Reason, st.Peers[i].Pending = reason(peer, gather(peer, a.plan.AS, a.speaker.dials.failure(peer.Address)))
 		}
 	}
 	return st, nil

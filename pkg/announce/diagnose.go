@@ -46,7 +46,7 @@ func gather(p plan.Peer, as uint32, last failure) facts {
 }
 
 // reason says in one sentence why a session is down and what to look at.
-func reason(p plan.Peer, f facts) string {
+func reason(p plan.Peer, f facts) (text string, pending bool) {
 	has := func(parts ...string) bool {
 		for _, part := range parts {
 			if strings.Contains(f.dialErr, part) {
@@ -57,23 +57,23 @@ func reason(p plan.Peer, f facts) string {
 	}
 	switch {
 	case !f.sourceHere:
-		return fmt.Sprintf("source address %s is not assigned to any interface on this server; the metadata and the network configuration disagree: correct one of them", p.Source)
+		return fmt.Sprintf("source address %s is not assigned to any interface on this server; the metadata and the network configuration disagree: correct one of them", p.Source), false
 	case errors.Is(f.routeErr, unix.ENETUNREACH) || errors.Is(f.routeErr, unix.EHOSTUNREACH) || has("network is unreachable"):
-		return fmt.Sprintf("no route to %s; the agent should add one through the private gateway (see journalctl -u muster)", p.Address)
+		return fmt.Sprintf("no route to %s; the agent should add one through the private gateway (see journalctl -u muster)", p.Address), false
 	case f.note != notification{}:
-		return noteReason(p, f)
+		return noteReason(p, f), false
 	case has("connection refused"):
-		return fmt.Sprintf("%s refused the connection to port 179: BGP is not running on the router, or is not configured for %s", p.Address, p.Source)
+		return fmt.Sprintf("%s refused the connection to port 179: BGP is not running on the router, or is not configured for %s", p.Address, p.Source), false
 	case has("no route to host"):
-		return fmt.Sprintf("%s is unreachable (no route to host)", p.Address)
+		return fmt.Sprintf("%s is unreachable (no route to host)", p.Address), false
 	case f.routeSrc.IsValid() && f.routeSrc != p.Source:
-		return fmt.Sprintf("the route to %s does not use the private network: the kernel would send from %s, but the router expects %s; the route through the private gateway is missing", p.Address, f.routeSrc, p.Source)
+		return fmt.Sprintf("the route to %s does not use the private network: the kernel would send from %s, but the router expects %s; the route through the private gateway is missing", p.Address, f.routeSrc, p.Source), false
 	case has("i/o timeout", "deadline exceeded"):
-		return silenceReason(p, f)
+		return silenceReason(p, f), false
 	case f.dialErr != "":
-		return fmt.Sprintf("the connection to %s failed: %s", p.Address, f.dialErr)
+		return fmt.Sprintf("the connection to %s failed: %s", p.Address, f.dialErr), false
 	}
-	return fmt.Sprintf("not up yet; the first connection attempt starts within %d s", connectRetry)
+	return fmt.Sprintf("not up yet; the first connection attempt starts within %d s", connectRetry), true
 }
 
 // noteReason says what a NOTIFICATION means. A wrong AS number ends a session

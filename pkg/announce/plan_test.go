@@ -170,7 +170,7 @@ func TestReason(t *testing.T) {
 		{"closed", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "read-failed"}, "failed: read-failed"},
 		{"just started", p, facts{sourceHere: true, routeSrc: p.Source}, "not up yet"},
 	} {
-		got := reason(tc.peer, tc.f)
+		got, _ := reason(tc.peer, tc.f)
 		if !strings.Contains(got, tc.says) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s: %q, want %q and no password", tc.name, got, tc.says)
 		}

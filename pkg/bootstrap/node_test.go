@@ -112,12 +112,12 @@ func TestStatusSaysWhomEtcdMisses(t *testing.T) {
 		w.powerOff("cp2")
 		unreachable := errors.New("the API server answered 500: etcdserver: request timed out")
 		a := w.named("cp1").agent()
-		if got := a.status.Node.NotReady(t.Context(), unreachable); got != status.WaitingForAPI {
+		if got, _ := a.status.Node.NotReady(t.Context(), unreachable); got != status.WaitingForAPI {
 			t.Errorf("with two of three: %s", got)
 		}
 		w.powerOff("cp3")
 		const want = "etcd to have a majority: 1 of 3 members answer, and 2 are needed; power on cp2, cp3"
-		if got := a.status.Node.NotReady(t.Context(), unreachable); got != want {
+		if got, _ := a.status.Node.NotReady(t.Context(), unreachable); got != want {
 			t.Errorf("with one of three: %s", got)
 		}
 	})

@@ -54,8 +54,8 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				})
 				doing, err := l.Rejoin(t.Context(), life)
 				keys, _, _ := cp3.Encryption.EncryptionKeys()
-				if (doing == "") != row.gets || keys.Equal(restored) != row.gets {
-					t.Fatalf("%q, %v; it has %v, and cp2 has %v", doing, err, keys, restored)
+				if doing.Pending == row.gets || keys.Equal(restored) != row.gets {
+					t.Fatalf("%+v, %v; it has %v, and cp2 has %v", doing, err, keys, restored)
 				}
 				if row.gets {
 					return
@@ -63,8 +63,8 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				l.Publish(doing, err)
 				etcd.revision = 0 // it restarts meanwhile
 				pass(recovery.KeysTimeout)
-				if doing, err := l.Rejoin(t.Context(), life); doing != "" {
-					t.Errorf("it still waits: %q, %v", doing, err)
+				if doing, err := l.Rejoin(t.Context(), life); doing.Pending {
+					t.Errorf("it still waits: %+v, %v", doing, err)
 				}
 			})
 		})

@@ -108,11 +108,11 @@ func (s *Search) Run(ctx context.Context) error {
 func (s *Search) try(ctx context.Context, i int) {
 	way, pace := s.ways[i], s.ways[i].Pace()
 	for {
-		resting := s.pauseReason(pace)
-		if resting == "" {
+		why, paused := s.pauseReason(pace)
+		if !paused {
 			s.attempt(ctx, i, way, pace)
 		}
-		s.change(func() { s.state[i].Resting = resting })
+		s.change(func() { s.state[i].Paused, s.state[i].Resting = paused, why })
 		if !sleep(ctx, jitter(pace.Every)) {
 			return
 		}
@@ -133,9 +133,9 @@ func (s *Search) attempt(ctx context.Context, i int, way Way, pace Pace) {
 	was := ""
 	s.change(func() {
 		was = s.state[i].Problem
-		s.state[i].Problem, s.state[i].Tried = problem, time.Now()
+		s.state[i].Failing, s.state[i].Problem, s.state[i].Tried = err != nil, problem, time.Now()
 	})
-	if problem != "" && problem != was {
+	if err != nil && problem != was {
 		s.log.Warn("discovery", "by", way.Name(), "error", err)
 	}
 }
@@ -144,7 +144,7 @@ func (s *Search) attempt(ctx context.Context, i int, way Way, pace Pace) {
 func (s *Search) answer(ctx context.Context, i int, w answerer) {
 	for ctx.Err() == nil {
 		if err := w.Answer(ctx); err != nil && ctx.Err() == nil {
-			s.change(func() { s.state[i].Problem = err.Error() })
+			s.change(func() { s.state[i].Failing, s.state[i].Problem = true, err.Error() })
 			s.log.Warn("discovery", "by", s.state[i].Name, "error", err)
 		}
 		if !sleep(ctx, jitter(s.ways[i].Pace().Every)) {
@@ -154,24 +154,24 @@ func (s *Search) answer(ctx context.Context, i int, w answerer) {
 }
 
 // pauseReason says why a way makes no attempt now; "" when it does.
-func (s *Search) pauseReason(p Pace) string {
+func (s *Search) pauseReason(p Pace) (why string, paused bool) {
 	inSight := s.gossip.InSight()
 	// A member that comes back after a reboot knows that the cluster has formed, and
 	// sees nobody yet.
 	if s.settled() && len(inSight) > 1 && !p.Always {
-		return "the cluster has formed, and other servers are reachable"
+		return "the cluster has formed, and other servers are reachable", true
 	}
 	if !p.First {
-		return ""
+		return "", false
 	}
 	first := s.inst
 	for inst := range inSight {
 		first = min(first, inst)
 	}
 	if first != s.inst {
-		return fmt.Sprintf("instance %s is querying on behalf of all reachable servers", first)
+		return fmt.Sprintf("instance %s is querying on behalf of all reachable servers", first), true
 	}
-	return ""
+	return "", false
 }
 
 // note remembers an address.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -194,7 +195,7 @@ func (k *Keeper) ensure(ctx context.Context, order, script string) error {
 	if err := k.filter.Load(ctx, script); err != nil {
 		return err
 	}
-	k.log.Info("firewall written", "table", Table, "was there", have != "")
+	k.log.Info("firewall written", "table", Table, "was there", have != "", "event", metrics.FirewallWritten)
 	have, err = k.filter.List(ctx)
 	if err != nil {
 		return err

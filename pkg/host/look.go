@@ -20,7 +20,7 @@ func (h *Host) Look() (all []member.Check) {
 		if wrong != nil {
 			c.State, c.Text = state, wrong.Error()
 		}
-		all = append(all, c)
+		all = append(all, c.WithCode())
 	}
 	for _, c := range [][2]string{
 		{"kernel", g.release}, {"cgroup", map[bool]string{true: "version 1 (allowed by the cluster file)", false: "version 2"}[g.cgroupV1]},

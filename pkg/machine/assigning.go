@@ -37,7 +37,7 @@ func (a assigner) Run(ctx context.Context, self bootstrap.Self, report func(memb
 	w.Run(ctx, func(s loadbalancer.State) {
 		status := member.AssigningStatus{Waiting: s.Waiting}
 		if s.Problem != nil {
-			status.Problem = s.Problem.Error()
+			status.Failing, status.Problem = true, s.Problem.Error()
 		}
 		report(status)
 	})

@@ -18,6 +18,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -234,7 +235,7 @@ func (r *Reconciler) add(a address) error {
 	if err := r.lo.AddAddress(a); err != nil {
 		return fmt.Errorf("add %s to lo: %w", a.Prefix, err)
 	}
-	r.log.Info("address added to lo", "address", a.Prefix)
+	r.log.Info("address added to lo", "address", a.Prefix, "event", metrics.AddressAdded)
 	return nil
 }
 
@@ -291,7 +292,7 @@ func (r *Reconciler) replaceRoute(want plan.Route) error {
 	if err := r.table.ReplaceRoute(route{Route: want, Protocol: RouteProtocol, Link: link, Onlink: onlink}); err != nil {
 		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is directly reachable: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
 	}
-	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src)
+	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src, "event", metrics.RouteAdded)
 	return nil
 }
 

@@ -29,7 +29,7 @@ const (
 var ErrLeft = errors.New("this server has left the cluster; restarting the agent to report status only")
 
 // LeftMessage is the value of Status.Waiting on a server that has left.
-const LeftMessage = "nothing: this server has left the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
+const LeftMessage = "a reset: this server has left the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 
 // LeaveOrder is the step that bootstrap leave requests from the agent.
 type LeaveOrder string

@@ -19,6 +19,7 @@ import (
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/metrics"
 )
 
 // JoinPolicy decides which servers may join when the spec closes the join policy, and distributes keys
@@ -131,7 +132,7 @@ func (p *JoinPolicy) admit(ctx context.Context, k door.Knock, age time.Duration)
 		request.Name = member.NameOf(k.Inst, k.Name)
 	}
 	if p.requests.record(request, c.Now) {
-		p.Log.Info("a server waits for approval", "name", request.Name, "hw", request.HW, "address", request.Address, "fingerprint", request.Fingerprint, "why", request.Why)
+		p.Log.Info("join request is waiting for approval", "name", request.Name, "hw", request.HW, "address", request.Address, "fingerprint", request.Fingerprint, "why", request.Why, "event", metrics.JoinRequested)
 	}
 	return verdict, fmt.Errorf("%w: %s; to admit it, run bootstrap approve %s on a control plane", agent.ErrUnapproved, request.Why, request.Fingerprint)
 }

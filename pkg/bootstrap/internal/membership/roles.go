@@ -12,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/name"
 )
 
@@ -46,7 +47,7 @@ func (s *RoleServer) Enrol(ctx context.Context, from agent.Caller, request agent
 	}
 	if err := s.bindKey(ctx, d, from, key); err != nil {
 		if !errors.Is(err, agent.ErrNotReady) { // also log locally: the caller may be the impostor
-			s.Log.Warn("enrolment refused", "inst", from.Inst, "hw", from.HW, "address", from.Address, "error", err)
+			s.Log.Warn("enrolment refused", "inst", from.Inst, "hw", from.HW, "address", from.Address, "error", err, "event", metrics.EnrolmentRejected)
 		}
 		return agent.Enrolment{}, err
 	}

@@ -42,12 +42,12 @@ func (sd *ScaleDown) Run(ctx context.Context) error {
 		if st.Role != member.ControlPlane || st.Phase != member.Ready || sd.journal.Done(StepLeaving) {
 			continue
 		}
-		why, err := sd.reason(ctx)
+		why, surplus, err := sd.reason(ctx)
 		pause = scaleDownIdleInterval
-		if err == nil && why != "" {
+		if surplus {
 			if err = sd.drainer.Backoff(); err == nil {
 				pause = scaleDownDrainInterval
-				why, err = sd.leave(ctx, why)
+				why, surplus, err = sd.leave(ctx, why)
 			} else {
 				err = errors.Join(err, sd.uncordon(ctx))
 			}
@@ -58,7 +58,8 @@ func (sd *ScaleDown) Run(ctx context.Context) error {
 		if err != nil {
 			why = strings.TrimPrefix(why+"; "+err.Error(), "; ")
 		}
-		sd.setStatus(why)
+		// After an error it is not known whether this server stays, so upkeep must keep waiting.
+		sd.setStatus(surplus || err != nil, why)
 	}
 	return nil
 }
@@ -77,68 +78,68 @@ func (sd *ScaleDown) uncordon(ctx context.Context) error {
 }
 
 // setStatus publishes the progress of the scale-down.
-func (sd *ScaleDown) setStatus(message string) {
+func (sd *ScaleDown) setStatus(active bool, message string) {
 	if sd.Board.Read().Spared == message {
 		return
 	}
-	sd.Board.Update(func(s *member.Status) { s.Spared = message })
-	if message != "" {
+	sd.Board.Update(func(s *member.Status) { s.Reported.ScalingDown, s.Spared = active, message })
+	if active {
 		sd.Log.Info("leaving the cluster for a scale-down", "state", message)
 	}
 }
 
-// reason returns why this server must leave now, or "" if it need not. Only a revision that an
+// reason reports whether this server must leave now, and why. Only a revision that an
 // operator applied to the directory counts, because the cluster file of a server that joined later may
 // specify any number.
-func (sd *ScaleDown) reason(ctx context.Context) (string, error) {
+func (sd *ScaleDown) reason(ctx context.Context) (why string, surplus bool, err error) {
 	if status, _ := sd.spec.Read(); status.Newest == 0 || !sd.Directory.Available.Load() {
-		return "", nil
+		return "", false, nil
 	}
 	spec, err := sd.Directory.DB.Spec(ctx, -1)
 	if err != nil || spec == nil || spec.Revision == 0 {
-		return "", err
+		return "", false, err
 	}
 	rows, err := sd.Directory.DB.Members(ctx)
 	if err != nil {
-		return "", err
+		return "", false, err
 	}
 	leaving := SurplusControlPlanes(rows, spec.ControlPlanes)
 	if len(leaving) == 0 || leaving[0].Inst != sd.Self.Inst {
-		return "", nil
+		return "", false, nil
 	}
-	return fmt.Sprintf("spec revision %d sets controlPlanes: %d, so this control plane is surplus", spec.Revision, spec.ControlPlanes), nil
+	return fmt.Sprintf("spec revision %d sets controlPlanes: %d, so this control plane is surplus", spec.Revision, spec.ControlPlanes), true, nil
 }
 
 // leave runs one drain round, and orders this server to leave once the drain is complete. It returns
 // why, extended with the current progress. No server can join or leave between the final check and the
 // order, because this server acquires the join turn and holds it until its etcd member and its row are
 // removed.
-func (sd *ScaleDown) leave(ctx context.Context, why string) (string, error) {
+func (sd *ScaleDown) leave(ctx context.Context, why string) (state string, surplus bool, err error) {
 	if _, err := sd.leaver.Leaving(ctx, false, OrderLeave); err != nil { // do not cordon a node that cannot leave
-		return why, err
+		return why, true, err
 	}
 	if !sd.cordoned {
 		sd.cordoned = true
-		sd.setStatus(why) // upkeep does not uncordon the node while this status is set
+		sd.setStatus(true, why) // upkeep does not uncordon the node while this status is set
 	}
 	if state, err := sd.drainer.Step(ctx, member.TaskScaleDown); state != drain.Done {
-		return why, err // after a timeout, the next check uncordons the node
+		return why, true, err // after a timeout, the next check uncordons the node
 	}
 	turn, err := sd.Directory.AcquireTurn(ctx, "leaving")
 	if err != nil {
-		return why, err
+		return why, true, err
 	}
 	if !turn.Granted {
-		return why + "; waiting for " + sd.Directory.NameOf(ctx, turn.Holder) + ", which holds the join turn", nil
+		return why + "; waiting for " + sd.Directory.NameOf(ctx, turn.Holder) + ", which holds the join turn", true, nil
 	}
-	still, err := sd.reason(ctx)
-	if err == nil && still != "" {
+	why, surplus, err = sd.reason(ctx)
+	if surplus {
 		if _, err = sd.leaver.Leaving(ctx, true, OrderLeave); err == nil {
-			return still + "; the node is drained and is being removed", nil
+			return why + "; the node is drained and is being removed", true, nil
 		}
 	}
 	sd.Directory.ReleaseTurn(ctx, turn)
-	return still, err
+	return why, surplus, err
 }
 
 // ResizeOutcome describes what happens when a cluster with these members is resized to k control

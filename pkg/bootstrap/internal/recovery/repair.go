@@ -119,7 +119,7 @@ func (r *EtcdRepair) setStatus(err error) {
 	if session.EqualIgnoringTimes(text, r.Board.Read().Etcd) {
 		return
 	}
-	r.Board.Update(func(s *member.Status) { s.Etcd = text })
+	r.Board.Update(func(s *member.Status) { s.Reported.EtcdRejoining, s.Etcd = err != nil, text })
 	if err != nil {
 		r.Log.Warn("etcd member has no usable data", "state", err)
 	}

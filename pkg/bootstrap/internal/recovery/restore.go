@@ -36,6 +36,14 @@ const OrderTimeout = 2 * time.Minute
 // server is unreachable.
 const KeysTimeout = 5 * time.Minute
 
+// Progress is the outcome of one step of a restore.
+type Progress struct {
+	Pending  bool   // this server has more to do
+	Activity string // what that is, for the status
+}
+
+func pending(activity string) Progress { return Progress{Pending: true, Activity: activity} }
+
 // Controller carries out the result of the restore vote on this server.
 type Controller struct {
 	*session.Session
@@ -50,8 +58,8 @@ type Controller struct {
 
 	resumed     election.RestoreSlot // the slot in which the kubelet was last started
 	stoppedAt   time.Time            // when etcd was stopped for a restore request
-	doing       string               // the current activity, as shown in the status
-	since       time.Time            // when doing last changed
+	progress    Progress             // as last published
+	since       time.Time            // when progress last changed
 	halted      uint64               // the restore for which the control plane was stopped
 	joinedEarly uint64               // the restore that etcd joined before the agent learned of it
 
@@ -88,13 +96,13 @@ func (c *Controller) inProgress() bool {
 // because a later restore may supersede one that is failing.
 func (c *Controller) Run(ctx context.Context) error {
 	for {
-		doing, err := c.step(ctx)
+		progress, err := c.step(ctx)
 		if errors.Is(err, ErrAdopted) {
 			return err
 		}
-		c.Publish(doing, err)
+		c.Publish(progress, err)
 		pause := session.MaxRetryDelay
-		if doing != "" {
+		if progress.Pending {
 			pause = session.StatusTimeout
 		}
 		select {
@@ -107,26 +115,27 @@ func (c *Controller) Run(ctx context.Context) error {
 }
 
 // Publish shows the current activity and its error in the status, and logs changes.
-func (c *Controller) Publish(doing string, err error) {
-	if doing != c.doing {
-		c.doing, c.since = doing, c.Now()
+func (c *Controller) Publish(progress Progress, err error) {
+	if progress != c.progress {
+		c.progress, c.since = progress, c.Now()
 	}
-	if doing != "" {
-		doing += " (since " + session.FormatTime(c.since) + ")"
+	text := ""
+	if progress.Pending {
+		text = progress.Activity + " (since " + session.FormatTime(c.since) + ")"
 	}
 	if err != nil {
-		doing += ": " + err.Error()
+		text += ": " + err.Error()
 	}
-	if !session.EqualIgnoringTimes(doing, c.Board.Read().Restore) {
-		c.Log.Info("restore", "state", cmp.Or(doing, "done"))
-		c.Board.Update(func(s *member.Status) { s.Restore = doing })
+	if !session.EqualIgnoringTimes(text, c.Board.Read().Restore) {
+		c.Log.Info("restore", "state", cmp.Or(text, "done"))
+		c.Board.Update(func(s *member.Status) { s.Reported.Restoring, s.Restore = progress.Pending, text })
 	}
 }
 
-func (c *Controller) step(ctx context.Context) (doing string, err error) {
+func (c *Controller) step(ctx context.Context) (progress Progress, err error) {
 	s, err := c.Fabric.Restore.State()
 	if err != nil {
-		return "cannot read the state of the restore vote", err
+		return pending("cannot read the state of the restore vote"), err
 	}
 	c.Directory.ObserveGeneration(s.Life.Generation())
 	controlPlane := c.journal.Done(session.StepControlPlane) && c.HasNode()
@@ -135,16 +144,16 @@ func (c *Controller) step(ctx context.Context) (doing string, err error) {
 	}
 	if !c.stoppedAt.IsZero() {
 		c.stoppedAt = time.Time{}
-		c.Board.Update(func(s *member.Status) { s.Restore = "" })
+		c.Board.Update(func(s *member.Status) { s.Reported.Restoring, s.Restore = false, "" })
 	}
 	if life := s.Life; life.Number > 0 && !c.journal.Done(StepLifeDone(life)) {
-		if doing, err = c.advance(ctx, life, controlPlane); doing != "" {
-			return doing, err
+		if progress, err = c.advance(ctx, life, controlPlane); progress.Pending {
+			return progress, err
 		}
 	}
 	if controlPlane && s.Kept > 0 && c.resumed != s.Slot() {
 		if err := c.kubernetes.Resume(ctx); err != nil {
-			return "the restore request ended without a restore; restarting etcd", err
+			return pending("the restore request ended without a restore; restarting etcd"), err
 		}
 	}
 	c.resumed = s.Slot()
@@ -153,30 +162,30 @@ func (c *Controller) step(ctx context.Context) (doing string, err error) {
 			c.Log.Debug("comparing kubeadm-config with this control plane", "error", err) // the API server may be down for hours
 		}
 	}
-	return "", nil
+	return Progress{}, nil
 }
 
-// advance performs this server's part of a restore. doing is empty once that is complete.
-func (c *Controller) advance(ctx context.Context, life election.Life, controlPlane bool) (doing string, err error) {
+// advance performs this server's part of a restore.
+func (c *Controller) advance(ctx context.Context, life election.Life, controlPlane bool) (progress Progress, err error) {
 	switch {
 	case life.Inst == c.Self.Inst:
-		doing, err = c.restore(ctx, life)
+		progress, err = c.restore(ctx, life)
 	case controlPlane:
-		doing, err = c.Rejoin(ctx, life)
+		progress, err = c.Rejoin(ctx, life)
 	case c.journal.Done(StepRebuild):
-		doing, err = life.Name+" restored etcd after this server had started its own restore; run bootstrap reset --yes on this server and reboot", c.halt(ctx, life)
+		progress, err = pending(life.Name+" restored etcd after this server had started its own restore; run bootstrap reset --yes on this server and reboot"), c.halt(ctx, life)
 	}
-	if doing != "" {
-		return doing, err
+	if progress.Pending {
+		return progress, err
 	}
 	err = errors.Join(c.journal.Finish(StepLife(life)), c.journal.Finish(StepLifeDone(life)))
 	if err == nil && life.Inst == c.Self.Inst { // on other servers a new restore request may be in progress
 		err = c.restorer.Discard()
 	}
 	if err != nil {
-		return "recording that the restore is complete", err
+		return pending("recording that the restore is complete"), err
 	}
-	return "", nil
+	return Progress{}, nil
 }
 
 // halt stops the control plane that predates the restore. The kubelet's startup check keeps it
@@ -190,82 +199,82 @@ func (c *Controller) halt(ctx context.Context, life election.Life) (err error) {
 	return err
 }
 
-func (c *Controller) awaitDecision(ctx context.Context) (doing string, err error) {
+func (c *Controller) awaitDecision(ctx context.Context) (progress Progress, err error) {
 	if c.stoppedAt.IsZero() {
 		c.stoppedAt = time.Now()
 	}
 	if time.Since(c.stoppedAt) >= OrderTimeout {
 		_, err = c.Fabric.Restore.Order(ctx, agent.RestoreOrder{Cancel: true}, true)
 	}
-	return fmt.Sprintf("etcd is stopped for a restore request, which expires after %s unless it is approved; to cancel it, run bootstrap restore --cancel", OrderTimeout), err
+	return pending(fmt.Sprintf("etcd is stopped for a restore request, which expires after %s unless it is approved; to cancel it, run bootstrap restore --cancel", OrderTimeout)), err
 }
 
 // restore performs the part of the server that was chosen to restore etcd.
-func (c *Controller) restore(ctx context.Context, life election.Life) (doing string, err error) {
+func (c *Controller) restore(ctx context.Context, life election.Life) (progress Progress, err error) {
 	if !c.HasNode() {
 		if err := c.rebuilder.adopt(ctx, life); err != nil {
-			return "loading the cluster's keys from the snapshot", err
+			return pending("loading the cluster's keys from the snapshot"), err
 		}
 		if problem := c.Board.Read().Problem; problem != "" {
 			err = errors.New(problem)
 		}
-		return "restoring etcd and rebuilding the control plane", err
+		return pending("restoring etcd and rebuilding the control plane"), err
 	}
 	if !c.journal.Done(StepLife(life)) {
-		if c.Board.Read().Restore == "" {
-			c.Publish("restoring etcd data", nil)
+		if !c.Board.Read().States().Restoring {
+			c.Publish(pending("restoring etcd data"), nil)
 		}
 		if err := c.rebuilder.restoreData(ctx, life); err != nil {
-			return "cannot restore etcd data; fix the error, or run bootstrap restore again with a different --from", err
+			return pending("cannot restore etcd data; fix the error, or run bootstrap restore again with a different --from"), err
 		}
 	}
 	if err := c.kubernetes.Resume(ctx); err != nil {
-		return "etcd is restored; starting the kubelet", err
+		return pending("etcd is restored; starting the kubelet"), err
 	}
 	if c.kubernetes.Healthy(ctx) != nil {
-		return "etcd is restored; waiting for the API server to start (if this takes several minutes, see crictl ps -a)", nil
+		return pending("etcd is restored; waiting for the API server to start (if this takes several minutes, see crictl ps -a)"), nil
 	}
 	if err := c.reconcile(ctx, life); err != nil {
-		return "the API server is up; updating kubeadm-config", err
+		return pending("the API server is up; updating kubeadm-config"), err
 	}
 	if err := c.rebuilder.HandOver(ctx, life); err != nil || !c.Directory.Serves(life.Generation()) {
-		return "the API server is up; rebuilding the directory", err
+		return pending("the API server is up; rebuilding the directory"), err
 	}
-	return "", nil
+	return Progress{}, nil
 }
 
 // Rejoin performs the part of every other control plane. Its data stays in place until the restore has
 // succeeded, because another attempt may need it. EtcdRepair then rejoins the member.
-func (c *Controller) Rejoin(ctx context.Context, life election.Life) (doing string, err error) {
+func (c *Controller) Rejoin(ctx context.Context, life election.Life) (progress Progress, err error) {
 	if c.joinedEarly == life.Number || c.halted != life.Number && c.alreadyJoined(ctx, life) {
 		c.joinedEarly = life.Number // a restart of etcd during the wait must not stop the control plane
 		return c.catchUpKeys(ctx, life)
 	}
-	doing = fmt.Sprintf("%s restored etcd without this server. The kubelet is stopped, and this server will rejoin automatically once it reaches a healthy control plane; if this takes several minutes, see docs/restore.md", life.Name)
+	progress = pending(fmt.Sprintf("%s restored etcd without this server. The kubelet is stopped, and this server will rejoin automatically once it reaches a healthy control plane; if this takes several minutes, see docs/restore.md", life.Name))
 	if err := c.halt(ctx, life); err != nil {
-		return doing, err
+		return progress, err
 	}
 	d := c.Fence.Decree()
 	if !c.Directory.Serves(life.Generation()) {
-		if c.Board.Read().Restore == "" || !c.IsControlPlane() {
-			return doing, nil // publish the status first: calls to dead servers are slow
+		if !c.Board.Read().States().Restoring || !c.IsControlPlane() {
+			return progress, nil // publish the status first: calls to dead servers are slow
 		}
-		return doing, c.Registration.ClaimAgain(ctx, d)
+		return progress, c.Registration.ClaimAgain(ctx, d)
 	}
 	if err = c.syncKeys(ctx, c.ControlPlanes(d)); err == nil {
 		err = c.restorer.SetAside(ctx, backupName(life))
 	}
 	if err != nil {
-		return doing, err
+		return progress, err
 	}
-	return "", nil
+	return Progress{}, nil
 }
 
 // catchUpKeys fetches the keys for an API server that already serves the restored data, possibly
 // without being able to decrypt it. The wait is limited: this may be the last control plane, or the
 // others may be waiting for keys too.
-func (c *Controller) catchUpKeys(ctx context.Context, life election.Life) (doing string, err error) {
-	doing = "fetching the Secrets encryption keys from another control plane"
+func (c *Controller) catchUpKeys(ctx context.Context, life election.Life) (progress Progress, err error) {
+	progress = pending("fetching the Secrets encryption keys from another control plane")
 	var from []agent.Peer
 	restorerVisible := false
 	for _, p := range c.ControlPlanes(election.Decree{}) {
@@ -276,13 +285,13 @@ func (c *Controller) catchUpKeys(ctx context.Context, life election.Life) (doing
 		}
 	}
 	if err = c.syncKeys(ctx, from); err == nil {
-		return "", nil
+		return Progress{}, nil
 	}
-	if restorerVisible || c.doing != doing || c.Now().Sub(c.since) < KeysTimeout {
-		return doing, err
+	if restorerVisible || c.progress != progress || c.Now().Sub(c.since) < KeysTimeout {
+		return progress, err
 	}
 	c.Log.Warn("no control plane sent the Secrets encryption keys, so this server keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)
-	return "", nil
+	return Progress{}, nil
 }
 
 // alreadyJoined reports whether this etcd member joined the restored cluster before its agent learned
@@ -304,7 +313,7 @@ func (c *Controller) syncKeys(ctx context.Context, from []agent.Peer) error {
 		return nil
 	}
 	return session.CallFirst(ctx, from, func(ctx context.Context, p agent.Peer) error {
-		if s, err := c.Fabric.Calls.Status(ctx, p); err != nil || s.Phase != member.Ready || s.Restore != "" {
+		if s, err := c.Fabric.Calls.Status(ctx, p); err != nil || s.Phase != member.Ready || s.States().Restoring {
 			return cmp.Or(err, fmt.Errorf("%s is not ready", s.Name))
 		}
 		keys, err := c.FetchKeys(ctx, p)

@@ -23,9 +23,9 @@ func (a *AddressAssigner) Run(ctx context.Context) error {
 	}
 	a.assigner.Run(ctx, a.Self, func(now member.AssigningStatus) {
 		a.Board.Update(func(s *member.Status) {
-			if now.Problem != "" {
+			if now.IsFailing() {
 				now.Since = a.Now()
-				if was := s.Assigning; was != nil && was.Problem != "" {
+				if was := s.Assigning; was != nil && was.IsFailing() {
 					now.Since = was.Since
 				}
 			}

@@ -82,7 +82,10 @@ func (b *Board) notifySystemd(line string) {
 func (b *Board) SetAlarm(alarm string) {
 	b.mu.Lock()
 	b.alarm = alarm
-	line := cmp.Or(b.status.Waiting, string(b.status.Phase))
+	line := string(b.status.Phase)
+	if b.status.Waiting != "" {
+		line = "waiting for " + b.status.Waiting
+	}
 	b.mu.Unlock()
 	b.notifySystemd(line)
 }
@@ -113,6 +116,7 @@ func (b *Board) begin(p member.Phase) bool {
 			clear(b.logged)
 		}
 		s.Waiting, s.Problem = "", ""
+		s.Reported.NodeNotReady, s.Reported.NodeUnreadable = false, false
 	})
 	if was != p {
 		// test/bench reads this line.
@@ -124,12 +128,18 @@ func (b *Board) begin(p member.Phase) bool {
 
 // SetWaiting sets the wait reason, a noun phrase that follows "waiting for" and may include a remedy. An
 // empty string clears it.
-func (b *Board) SetWaiting(reason string) {
+func (b *Board) SetWaiting(reason string) { b.setWaiting(reason, false) }
+
+// SetWaitingForNode is SetWaiting for a node that is not Ready for an unknown reason. The diagnosis
+// replaces such a reason when it knows the cause.
+func (b *Board) SetWaitingForNode(reason string) { b.setWaiting(reason, true) }
+
+func (b *Board) setWaiting(reason string, forNode bool) {
 	was := b.Read()
 	if was.Waiting == reason {
 		return
 	}
-	b.Update(func(s *member.Status) { s.Waiting = reason })
+	b.Update(func(s *member.Status) { s.Waiting, s.Reported.NodeNotReady = reason, forNode })
 	if reason == "" {
 		b.notifySystemd(string(was.Phase))
 		return
@@ -137,7 +147,7 @@ func (b *Board) SetWaiting(reason string) {
 	if !EqualIgnoringTimes(was.Waiting, reason) {
 		b.log.Info("waiting", "for", reason)
 	}
-	b.notifySystemd(reason)
+	b.notifySystemd("waiting for " + reason)
 }
 
 // EndWait clears the wait reason, unless another one has replaced it.
@@ -148,13 +158,19 @@ func (b *Board) EndWait(reason string) {
 }
 
 // SetProblem shows err in status until the phase ends or the problem is cleared.
-func (b *Board) SetProblem(err error) {
+func (b *Board) SetProblem(err error) { b.setProblem(err, false) }
+
+// SetNodeUnreadable is SetProblem for an error from reading this server's Node. The diagnosis hides
+// it while the whole control plane is down.
+func (b *Board) SetNodeUnreadable(err error) { b.setProblem(err, true) }
+
+func (b *Board) setProblem(err error, nodeUnreadable bool) {
 	if b.Read().Problem == err.Error() {
 		return
 	}
 	shouldLog := false
 	b.Update(func(s *member.Status) {
-		s.Problem = err.Error()
+		s.Problem, s.Reported.NodeUnreadable = err.Error(), nodeUnreadable
 		text, now := normalise(err.Error()), b.now()
 		if at, before := b.logged[text]; !before || now.Sub(at).Abs() >= problemLogInterval {
 			shouldLog, b.logged[text] = true, now
@@ -172,7 +188,7 @@ const problemLogInterval = 10 * time.Minute
 func (b *Board) ClearProblem(err error) {
 	if b.Read().Problem == err.Error() {
 		b.Update(func(s *member.Status) {
-			s.Problem = ""
+			s.Problem, s.Reported.NodeUnreadable = "", false
 			delete(b.logged, normalise(err.Error()))
 		})
 	}

@@ -180,6 +180,9 @@ func (s *Session) AwaitDecree(ctx context.Context, good func(election.Decree) bo
 			s.Board.SetWaiting("")
 			return true
 		}
+		if explanation != "" {
+			explanation = "the cluster: " + explanation
+		}
 		s.Board.SetWaiting(explanation)
 		return false
 	})

@@ -142,7 +142,7 @@ func (m *Monitor) diagnose(ctx context.Context, interactive bool) ([]member.Stat
 	}()
 	own := m.checkedStatus(ctx, interactive)
 	all, listed := m.status.list(ctx, own, func(context.Context) []session.Reply { return <-others })
-	if !m.status.Settled() && own.Restore == "" {
+	if !m.status.Settled() && !own.States().Restoring {
 		return all, nil // while the cluster forms, each wait explains itself
 	}
 	causes := diagnosis.Of(all, listed || own.Role == member.NoRole)
@@ -150,13 +150,13 @@ func (m *Monitor) diagnose(ctx context.Context, interactive bool) ([]member.Stat
 		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !m.reachesAPI(ctx)
 	})
 	for i, peer := range all {
-		if peer.Phase == member.Ready && !peer.Time.IsZero() && (down || peer.Restore != "") {
+		if peer.Phase == member.Ready && !peer.Time.IsZero() && (down || peer.States().Restoring) {
 			all[i].Phase, all[i].Since = member.Waiting, time.Time{}
 		}
-		if down && strings.HasPrefix(peer.Problem, "reading node ") && !strings.Contains(peer.Problem, "\n") {
-			all[i].Problem = "" // only a symptom of the outage
+		if down && peer.States().NodeUnreadable {
+			all[i].Problem, all[i].Reported.NodeUnreadable = "", false // only a symptom of the outage
 		}
-		if strings.HasPrefix(peer.Waiting, waitingForNode) && (down || diagnosis.Explains(causes, peer.Name)) {
+		if peer.States().NodeNotReady && (down || diagnosis.Explains(causes, peer.Name)) {
 			all[i].Waiting = "this node to become Ready once the problem above is fixed"
 		}
 	}

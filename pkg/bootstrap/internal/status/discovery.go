@@ -57,7 +57,7 @@ func (r *Reporter) discoveryProblems() []string {
 	}
 	var out []string
 	for _, w := range r.Fabric.Search.Report().Ways {
-		if w.Problem != "" && w.Resting == "" {
+		if w.IsFailing() && !w.IsPaused() {
 			out = append(out, fmt.Sprintf("discovery by %s: %s", w.Name, w.Problem))
 		}
 	}

@@ -72,7 +72,7 @@ func (m *Monitor) report(ctx context.Context, problem string) error {
 
 func (m *Monitor) suspectsProblem(ctx context.Context, missing bool) bool {
 	failed, own := m.failedChecks(ctx, seam.Asked{}), m.Board.Read()
-	return len(failed) > 0 || own.Phase != member.Ready || own.Restore != "" || m.status.system.FullDisk() != "" || missing ||
+	return len(failed) > 0 || own.Phase != member.Ready || own.States().Restoring || m.status.system.FullDisk() != "" || missing ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -56,9 +57,13 @@ func (w *NodeWatcher) Run(ctx context.Context) error {
 			if was {
 				w.Board.Enter(member.Waiting)
 			}
-			w.Board.SetWaiting(w.NotReady(ctx, err))
+			if reason, known := w.NotReady(ctx, err); known {
+				w.Board.SetWaiting(reason)
+			} else {
+				w.Board.SetWaitingForNode(reason)
+			}
 			if err != nil {
-				w.Board.SetProblem(err)
+				w.Board.SetNodeUnreadable(err)
 			}
 		}
 		if err := session.Sleep(ctx, pause); err != nil {
@@ -69,25 +74,22 @@ func (w *NodeWatcher) Run(ctx context.Context) error {
 
 // NotReady describes what a node that is not Ready is waiting for, and what the operator can do.
 // problem is the error from reading the node.
-func (w *NodeWatcher) NotReady(ctx context.Context, problem error) string {
+func (w *NodeWatcher) NotReady(ctx context.Context, problem error) (reason string, causeKnown bool) {
 	if expiry := w.expired(problem); expiry != "" {
-		return "this node to become Ready: " + expiry
+		return "this node to become Ready: " + expiry, true
 	}
 	if problem != nil && w.Board.Read().Role == member.ControlPlane {
 		if members, err := w.nodes.EtcdMembers(ctx); err == nil {
 			if lost := membership.EtcdQuorumLost(members); lost != "" {
-				return lost
+				return lost, true
 			}
 		}
 	}
 	if problem != nil {
-		return WaitingForAPI
+		return WaitingForAPI, true
 	}
-	return waitingForNode + w.Self.Node.Name + " shows the reason"
+	return "this node to become Ready (see kubectl describe node " + w.Self.Node.Name + ")", false
 }
-
-// waitingForNode is matched as a prefix of other servers' status, also by agents of earlier releases.
-const waitingForNode = "Kubernetes to call this node Ready; kubectl describe node "
 
 // WaitingForAPI is the wait that is shown while the node cannot be read from the Kubernetes API.
 const WaitingForAPI = `the Kubernetes API to respond; see docs/runbook.md, "kubectl cannot reach the API server"`
@@ -107,7 +109,7 @@ type deletion struct {
 func (d deletion) decide(name string) (due bool, waitingFor string) {
 	switch {
 	case d.Removed:
-		return false, "nothing: this server was removed from the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
+		return false, "a reset: this server was removed from the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 	case d.Unknown != nil:
 		return false, fmt.Sprintf("a control plane to confirm that this server is still a member before its deleted node %s is recreated; if no control plane is running, power one on", name)
 	}
@@ -128,7 +130,7 @@ func (w *NodeWatcher) recreate(ctx context.Context, since time.Time) error {
 		if !due {
 			return d.Unknown
 		}
-		w.Log.Warn("this server's node was deleted from Kubernetes and is created again", "node", w.Self.Node.Name)
+		w.Log.Warn("node was deleted from Kubernetes; recreating it", "node", w.Self.Node.Name, "event", metrics.NodeRecreated)
 	}
 	return w.nodes.Return(ctx, w.Self.Node, w.Board.Read().Role == member.ControlPlane)
 }

@@ -76,6 +76,7 @@ func (r *Reporter) Status(ctx context.Context) member.Status {
 			status.Problem += "\n"
 		}
 		status.Problem += text
+		status.Reported.NodeUnreadable = false // no longer the only problem
 	}
 	return status
 }

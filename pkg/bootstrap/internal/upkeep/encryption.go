@@ -41,7 +41,7 @@ func keysSum(keys encryption.Keys) (string, error) {
 // one, because the restore determines which keys the server needs.
 func (s *EncryptionServer) restoreNumber() (uint64, error) {
 	vote, err := s.Fabric.Restore.State()
-	if err == nil && (vote.Stopped || s.Board.Read().Restore != "") {
+	if err == nil && (vote.Stopped || s.Board.Read().States().Restoring) {
 		err = fmt.Errorf("%s is taking part in an etcd restore; run the command again when bootstrap status shows that it has finished: %w", s.Self.Node.Name, agent.ErrNotReady)
 	}
 	return vote.Life.Number, err

@@ -101,7 +101,7 @@ func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
 // restore brings back a node that was being drained. It leaves an operator's cordon in place, and that
 // of a server that is leaving.
 func (s *Scheduler) liftStaleCordon(ctx context.Context) {
-	if own := s.Board.Read(); !own.Cordoned || own.Spared != "" || own.Phase != member.Ready {
+	if own := s.Board.Read(); !own.Cordoned || own.States().ScalingDown || own.Phase != member.Ready {
 		return
 	}
 	if _, err := s.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
@@ -161,7 +161,7 @@ func (s *Scheduler) requestTurn(ctx context.Context, t Task, claimed bool) agent
 	if own.Agent.State != "" && !own.Agent.Deferred && rollout.AgentProblem(own.Agent) == "" {
 		return agent.TurnReply{Why: "waiting for this server's agent upgrade", Yield: true}
 	}
-	if own.Spared != "" {
+	if own.States().ScalingDown {
 		return agent.TurnReply{Why: "this server is leaving the cluster", Yield: true}
 	}
 	r := agent.TurnRequest{Task: t.kind(), Target: own.Upkeep.Ordered, Claimed: claimed}
@@ -266,7 +266,7 @@ func (s *Scheduler) healthy(ctx context.Context) error {
 
 // releaseTurn uncordons the node and ends the turn.
 func (s *Scheduler) releaseTurn(ctx context.Context) error {
-	if s.Board.Read().Spared == "" { // a scale-down drains under the same cordon
+	if !s.Board.Read().States().ScalingDown { // a scale-down drains under the same cordon
 		if _, err := s.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
 			return fmt.Errorf("uncordoning this node: %w", err)
 		}

@@ -60,7 +60,15 @@ func TestLeave(t *testing.T) {
 		if _, err := s.server().Leaving(t.Context(), true, OrderLeave); err != nil {
 			t.Fatal(err)
 		}
+		repeated := func() { // the command is run again: it must not take a sentence for a remaining pod
+			t.Helper()
+			if left, err := s.server().Leaving(t.Context(), true, OrderDrain); err != nil || len(left) > 0 {
+				t.Errorf("a repeated drain leaves %q, %v", left, err)
+			}
+		}
+		repeated()
 		w.awaitLeft(name)
+		repeated()
 		want := []string{"cordon " + name, "kubeadm reset of " + name, "node " + name}
 		if plane {
 			want = slices.Insert(want, 1, "etcd of "+name)

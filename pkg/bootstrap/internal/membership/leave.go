@@ -83,6 +83,8 @@ func (l *Leaver) Leaving(ctx context.Context, yes bool, order LeaveOrder) ([]str
 		return nil, fmt.Errorf("invalid leave order %q: must be %s or %s; use the same bootstrap version as the running agent", order, OrderDrain, OrderLeave)
 	case !l.Connected.Load() && !l.journal.Done(StepLeft):
 		return nil, fmt.Errorf("the agent is still starting: %w", agent.ErrNotReady)
+	case yes && order == OrderDrain && (l.journal.Done(StepLeaving) || l.journal.Done(StepLeft)):
+		return []string{}, nil // the caller takes every entry for a remaining pod
 	case l.journal.Done(StepLeft):
 		return []string{"This server has already left."}, nil
 	case l.journal.Done(StepLeaving):

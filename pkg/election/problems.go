@@ -76,8 +76,8 @@ func (c Core) firstControlPlaneGone() string {
 	if c.superseding != (Supersede{}) || !led || !c.state.IsSealed() || c.state.Sealed.Closed || l.Inst == c.state.Inst || c.roll.has(l.Inst) {
 		return ""
 	}
-	return fmt.Sprintf("%s, the first control plane, is unreachable, and etcd has no other known voting member: power it on; if its disk is lost, so is the cluster: "+
-		"power it off, and run on an eligible server (%s): bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
+	return fmt.Sprintf("%s, the first control plane, is unreachable, and etcd has no other known voting member: power it on; if its disk is lost, restore an etcd snapshot (see docs/restore.md); "+
+		"without a snapshot the cluster is lost: power it off, and run on an eligible server (%s): bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
 }
 
 // supersededText is for a server whose GO was replaced.

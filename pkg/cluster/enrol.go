@@ -16,7 +16,7 @@ type Enrol struct {
 	Hardware []string `yaml:"hardware,omitempty" example:"[4c4c454400513610804cb4c04f4a3132]"`
 	// Inviters are the public keys that are allowed to sign invitations. Print a key with
 	// `userdata inviter`.
-	Inviters []string `yaml:"inviters,omitempty" example:"[11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=]"`
+	Inviters []string `yaml:"inviters,omitempty" example:"[XhwvM84R6wFgWn8U2RQfwKwGoPTDC/JQQ6H6rx0419U=]"`
 }
 
 // Who may join.

@@ -73,7 +73,7 @@ func TestAirGap(t *testing.T) {
 func testSlowPodEnds(t *testing.T, c *formation, s *rig.Server) {
 	said := c.sh(s, "journalctl -b -1 -o cat -u muster-announce -u muster-pods | sed -n '/^Stopping/,$p'")
 	t.Log(said)
-	order := regexp.MustCompile(`(?s)Stopped muster-announce.*told to end" container=default/web-.*ended container=default/web-\S+ after=1m0.*told to end" container=kube-`)
+	order := regexp.MustCompile(`(?s)Stopped muster-announce.*sent SIGTERM" container=default/web-.*stopped container=default/web-\S+ after=1m0.*sent SIGTERM" container=kube-`)
 	if !order.MatchString(said) {
 		t.Errorf("expected %s", order)
 	}

@@ -180,7 +180,7 @@ func (c *formation) ran(s *rig.Server, since time.Time) string {
 		}
 	}
 	if out == nil {
-		return "nothing to do"
+		return "nothing"
 	}
 	return strings.Join(out, ", ")
 }
@@ -210,9 +210,12 @@ func onDisk(s *rig.Server) string {
 			return nil
 		})
 	}
-	text := fmt.Sprintf("%s; %d files", last, files)
+	text := fmt.Sprintf("%s; %d file", last, files)
+	if files != 1 {
+		text += "s"
+	}
 	if torn > 0 {
-		text += fmt.Sprintf(", %d of them torn", torn)
+		text += fmt.Sprintf(", %d torn", torn)
 	}
 	if _, err := os.Stat(s.HostPath(layout.EtcdData + "/member")); err == nil {
 		text += "; etcd has data"

@@ -63,7 +63,7 @@ func TestDemo(t *testing.T) {
 	testEtcd(t, c, 3)
 	testOneInit(t, c)
 	testEncryption(t, c, c.servers[:3])
-	c.contains(c.sh(survivor, "bootstrap status"), "door: closed")
+	c.contains(c.sh(survivor, "bootstrap status"), "Join policy is closed")
 	c.sh(survivor, "kubectl create secret generic before --from-literal=a=b")
 
 	said = demo("--disaster")

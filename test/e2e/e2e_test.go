@@ -224,7 +224,7 @@ func testInitRefused(t *testing.T, c *formation) {
 	c.t = t
 	for _, s := range c.servers {
 		if c.status(s).Decree.Leader != c.status(s).Inst {
-			c.refusesInit(s, "a second kubeadm init would create a second cluster")
+			c.refusesInit(s, "running kubeadm init again would create a second cluster")
 		}
 	}
 }

@@ -55,7 +55,7 @@ func TestAllCertificatesEndedInTheRelease(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			for _, one := range list {
+			for _, one := range list { // in the wording of that release
 				if one.Name == s.Name && strings.Contains(one.Waiting, "Kubernetes to call this node Ready") {
 					return nil
 				}

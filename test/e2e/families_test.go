@@ -83,8 +83,8 @@ func testFamilies(t *testing.T, c *formation, s shape) {
 		if out, err := server.Exec(c.ctx, "ip", "-4", "addr", "show", "scope", "global"); s.stack == rig.IPv6 && (err != nil || strings.TrimSpace(out) != "") {
 			t.Errorf("%s has IPv4: %q (%v)", server.Name, out, err)
 		}
-		if out, err := server.Exec(c.ctx, "bootstrap", "net", "plan"); err != nil || !strings.HasPrefix(out, "nothing to change") {
-			t.Errorf("%s: bootstrap net plan says %q (%v), want nothing to change", server.Name, out, err)
+		if out, err := server.Exec(c.ctx, "bootstrap", "net", "plan"); err != nil || !strings.HasPrefix(out, "no changes") {
+			t.Errorf("%s: bootstrap net plan says %q (%v), want no changes", server.Name, out, err)
 		}
 		st := c.status(server).Network
 		if plane := strings.HasPrefix(server.Name, "cp"); plane && (len(st.ElasticIPs) != len(lines) || len(st.Peers) != 2*len(lines)) {

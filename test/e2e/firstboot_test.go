@@ -68,7 +68,7 @@ func TestFirstBootPains(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if p := list[0].Problem; !strings.Contains(p, "preparing this server, swap: swap is on (/swapfile), and the kubelet does not start with it: run swapoff -a") {
+		if p := list[0].Problem; !strings.Contains(p, "preparing this server (swap): swap is enabled (/swapfile), which prevents the kubelet from starting: run swapoff -a") {
 			return fmt.Errorf("phase %s, problem %q", list[0].Phase, p)
 		}
 		return nil

@@ -88,7 +88,7 @@ func TestGrow(t *testing.T) {
 func testShrinks(t *testing.T, c *formation, file string) {
 	c.t = t
 	first, last, middle := c.servers[0], c.named("cp3"), c.named("cp2")
-	if r := c.apply(first, []byte(file)); len(r.Next) == 0 || !strings.Contains(r.Next[0], "one after the other: cp3, cp2.") {
+	if r := c.apply(first, []byte(file)); len(r.Next) == 0 || !strings.Contains(r.Next[0], "one at a time: cp3, cp2.") {
 		t.Errorf("looked at: %+v", r)
 	}
 	k := c.ask()

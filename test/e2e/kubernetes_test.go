@@ -24,10 +24,10 @@ func testPatchUpgrade(t *testing.T, o *operator, next images.Next) {
 	s := o.servers[0]
 	o.sh(s, `sed 's/^    - kube-scheduler$/&\n    - --v=1/' `+layout.Manifests+"/kube-scheduler.yaml > /etc/kubernetes/edit; mv /etc/kubernetes/edit "+layout.Manifests+"/kube-scheduler.yaml")
 	o.file.Spec.Upkeep.Snapshots.Every = 5 * time.Minute
-	o.contains(o.order(next), "from v1.36.3 to "+next.Version, "unless a patch makes them: kube-scheduler.yaml --v.")
+	o.contains(o.order(next), "from v1.36.3 to "+next.Version, "unless you add them as patches: kube-scheduler.yaml --v.")
 	o.awaitVersion(next.Version)
 	o.awaitUpkeep(3*time.Minute, "a test restore", func(s member.Status) bool { return !s.Snapshots.Newest.Restored.IsZero() })
-	o.contains(o.sh(s, "bootstrap snapshot --list; bootstrap status"), " v1.36.3 ", "last test restore", "only the control planes can open")
+	o.contains(o.sh(s, "bootstrap snapshot --list; bootstrap status"), " v1.36.3 ", "last test restore", "only the control planes can decrypt")
 	o.contains(o.sh(s, `bootstrap snapshot --unpack "$(bootstrap snapshot)" --to /root/restore; cd /root/restore; find`), "./etcd.db", "pki/ca.key", "spec.json")
 	for _, where := range [][]string{{"-n", "kube-system", "get", "configmap", "muster-upkeep", "-o", "yaml"}, {"describe", "node", s.Name}} {
 		o.contains(o.kubectl(where...), "upgraded from v1.36.3 to "+next.Version)
@@ -43,7 +43,7 @@ func TestKubernetesIsRolledBack(t *testing.T) {
 	held := func(why, apiServer string) {
 		c.awaitUpkeep(12*time.Minute, "cp1 to roll back", func(s member.Status) bool {
 			if u := s.Upkeep; s.Name != first.Name {
-				return strings.Contains(u.Detail, "cp1 rolled an upgrade back") && u.APIServer == images.KubernetesVersion
+				return strings.Contains(u.Detail, "cp1 rolled back an upgrade") && u.APIServer == images.KubernetesVersion
 			}
 			return s.Upkeep.State == member.UpkeepRolledBack
 		})
@@ -144,7 +144,7 @@ func TestUpgradeIsInterrupted(t *testing.T) {
 	const waits = images.KubernetesVersion + " waiting: "
 	c.must(cp3.PowerOff(c.ctx))
 	o.order(next)
-	says(cp1, waits+"cp3 does not answer")
+	says(cp1, waits+"cp3 is unreachable")
 	c.must(cp3.Boot(c.ctx))
 	says(cp1, " running: ")
 
@@ -158,7 +158,7 @@ func TestUpgradeIsInterrupted(t *testing.T) {
 	c.must(cp3.PowerLoss(c.ctx))
 	o.file.Spec.Upkeep.Paused = false
 	o.save()
-	says(cp2, waits+"cp3 does not answer")
+	says(cp2, waits+"cp3 is unreachable")
 	c.must(cp3.Boot(c.ctx))
 	c.awaitVersion(next.Version)
 	testEtcd(t, c, 3)

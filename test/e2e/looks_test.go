@@ -20,7 +20,7 @@ func testLooks(t *testing.T, c *formation) {
 	c.sh(cp1, "bootstrap status --watch --timeout 1m")
 	c.sh(w1, "systemctl stop kubelet")
 	c.awaitSays(cp1, 15*time.Second, "PROBLEM: w1")
-	if out, err := cp1.Exec(c.ctx, "sh", "-c", "bootstrap status --watch --timeout 1ms; echo exit $?"); err != nil || !strings.Contains(out, "PROBLEM: w1: the kubelet does not run") || !strings.HasSuffix(out, "exit 1\n") {
+	if out, err := cp1.Exec(c.ctx, "sh", "-c", "bootstrap status --watch --timeout 1ms; echo exit $?"); err != nil || !strings.Contains(out, "PROBLEM: w1: kubelet is not running") || !strings.HasSuffix(out, "exit 1\n") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 
@@ -33,7 +33,7 @@ func testLooks(t *testing.T, c *formation) {
 	t.Log(text)
 	c.contains(text, "critical path", "KKK", "cp2 ", "w2 ")
 	c.must(xml.Unmarshal([]byte(c.sh(w1, "bootstrap timeline formation --svg")), new(struct{})))
-	c.contains(c.sh(cp1, "bootstrap report"), "holds "+elasticIP.Addr().String(), "w1: the kubelet does not run", "<svg")
+	c.contains(c.sh(cp1, "bootstrap report"), "holds "+elasticIP.Addr().String(), "w1: kubelet is not running", "<svg")
 	c.contains(c.sh(cp1, fmt.Sprintf("curl -sf http://%s:%d/metrics", w1.Addr, metricsAt)), `muster_check_failing{check="kubelet"} 1`, `muster_bgp_session_up{router="169.254.255.1"} 1`)
 
 	// Secrets that some program has logged are in no byte of the archive.
@@ -45,10 +45,10 @@ bootstrap support --all /run/all.tar.gz
 test $(wc -l < /run/planted) -ge 5; test $(tar tf /run/all.tar.gz | grep -c journal/muster.log) = 5
 tar xOf /run/all.tar.gz muster-support/w1/journal/muster-units.log | grep -q REDACTED
 ! zcat /run/all.tar.gz | grep -aFf /run/planted`)
-	c.contains(c.refused(w1, "bootstrap support --all /run/all.tar.gz"), "only a control plane")
+	c.contains(c.refused(w1, "bootstrap support --all /run/all.tar.gz"), "only control planes")
 
 	c.eventually(4*time.Minute, "the problem to be told without anybody asking", func() error {
-		_, err := w1.Exec(c.ctx, "sh", "-ec", "systemctl show -P StatusText muster | grep 'PROBLEM: w1: the kubelet'; grep 'the kubelet' /run/motd.d/muster")
+		_, err := w1.Exec(c.ctx, "sh", "-ec", "systemctl show -P StatusText muster | grep 'PROBLEM: w1: kubelet'; grep 'kubelet is not' /run/motd.d/muster")
 		if err == nil {
 			_, err = cp1.Exec(c.ctx, "sh", "-ec", "kubectl describe node w1 > /run/w1; grep 'muster.dev/problem' /run/w1; grep ServerProblem /run/w1")
 		}
@@ -56,7 +56,7 @@ tar xOf /run/all.tar.gz muster-support/w1/journal/muster-units.log | grep -q RED
 	})
 	console, err := os.ReadFile(w1.Console())
 	c.must(err)
-	c.contains(string(console), "muster: PROBLEM: w1: the kubelet")
+	c.contains(string(console), "muster: PROBLEM: w1: kubelet")
 	c.sh(w1, "systemctl start kubelet")
 	c.sh(cp1, "bootstrap status --watch --timeout 2m")
 }

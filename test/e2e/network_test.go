@@ -80,8 +80,8 @@ func testNetwork(t *testing.T, c *formation) {
 				t.Errorf("%s: no route to %s via %s src %s proto muster in %v", s.Name, router, s.Gateway, s.Addr, routes)
 			}
 		}
-		if out, err := s.Exec(c.ctx, "bootstrap", "net", "plan"); err != nil || !strings.HasPrefix(out, "nothing to change") {
-			t.Errorf("%s: bootstrap net plan says %q (%v), want nothing to change", s.Name, out, err)
+		if out, err := s.Exec(c.ctx, "bootstrap", "net", "plan"); err != nil || !strings.HasPrefix(out, "no changes") {
+			t.Errorf("%s: bootstrap net plan says %q (%v), want no changes", s.Name, out, err)
 		}
 		if plane {
 			testSessions(t, c, s)
@@ -135,7 +135,7 @@ func testNetReset(t *testing.T, c *formation) {
 	if out, err := s.Exec(c.ctx, "ip", "addr", "show", "lo"); err != nil || strings.Contains(out, rig.ElasticIP.String()) {
 		t.Errorf("lo after net reset: %q (%v)", out, err)
 	}
-	if out, err := s.Exec(c.ctx, "bootstrap", "net", "reset"); err != nil || !strings.HasPrefix(out, "There is nothing to remove") {
+	if out, err := s.Exec(c.ctx, "bootstrap", "net", "reset"); err != nil || !strings.HasPrefix(out, "Nothing to remove") {
 		t.Errorf("net reset again: %q (%v)", out, err)
 	}
 	if _, err := s.Exec(c.ctx, "systemctl", "start", "muster.service"); err != nil {

@@ -3,6 +3,7 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -114,10 +115,11 @@ func testLeaveRefused(t *testing.T, c *formation) {
 	off, s := two[0], two[1]
 	c.rig.AdminOf(s)
 	c.must(off.PowerLoss(c.ctx))
+	remedy := regexp.MustCompile("start " + off.Name + " first|start these first: " + off.Name) // from etcd or from the directory
 	c.eventually(time.Minute, "a refusal that names "+off.Name, func() error {
 		out, err := s.Exec(c.ctx, "bootstrap", "leave", "--yes", "--no-drain")
 		said := fmt.Sprint(err)
-		if exitCode(err) != 77 || !strings.Contains(said, "start first: "+off.Name) {
+		if exitCode(err) != 77 || !remedy.MatchString(said) {
 			return fmt.Errorf("exit code %d, %s: %s", exitCode(err), said, out)
 		}
 		t.Logf("refused: %s", said)
@@ -227,7 +229,7 @@ func testReplaceByItself(t *testing.T, c *formation, s *rig.Server) {
 	c.eventually(time.Minute, s.Name+" to say what it waits for", func() error {
 		list, err := readStatus(c.ctx, s) // it has no socket yet
 		says := func(one member.Status) bool {
-			return strings.Contains(one.Problem, "gets that place automatically once the previous instance ("+old)
+			return strings.Contains(one.Problem, "the previous instance ("+old+") will be replaced automatically once")
 		}
 		if err == nil && !slices.ContainsFunc(list, says) {
 			err = fmt.Errorf("status there says %+v", list)

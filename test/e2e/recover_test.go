@@ -39,13 +39,13 @@ func TestRecover(t *testing.T) {
 	v := c.visit(web)
 	defer v.Stop()
 	c.lose(c.servers[:3]...)
-	c.awaitSays(w1, 15*time.Second, "All control planes are off", "cp1 has been silent since")
+	c.awaitSays(w1, 15*time.Second, "No control plane is reachable", "cp1 is unreachable (first seen")
 	c.contains(c.refused(w1, "bootstrap restore"), ".tar.gz.age, on w1", "on a new server")
 	c.bootWithKey(fresh, key)
 	c.awaitSays(fresh, time.Minute, "w1")
 	c.awaitRefusal(fresh, "bootstrap recover", "--key FILE")
 	c.awaitRefusal(fresh, "bootstrap restore --key /root/key.txt", "1 of 4 founding servers", "bootstrap recover")
-	c.contains(c.restore(fresh, "bootstrap recover --key /root/key.txt --confirm-dead cp1,cp2,cp3"), "in the place of cp1")
+	c.contains(c.restore(fresh, "bootstrap recover --key /root/key.txt --confirm-dead cp1,cp2,cp3"), "will replace control plane cp1")
 	// Once the API answers, w2 and its pod are younger than what it knows, and that pod ends.
 	back, err := strconv.ParseInt(strings.TrimSpace(c.sh(fresh, "journalctl -u muster -o short-unix | grep -m1 'address added to lo' | cut -d. -f1")), 10, 64)
 	c.must(err)
@@ -91,9 +91,9 @@ func testTotalLoss(t *testing.T, c *formation, s *rig.Server, key *age.X25519Ide
 	c.must(s.Reinstall())
 	c.bootWithKey(s, key)
 	c.must(s.WriteFile(c.ctx, "/root/from-s3", file, 0o600))
-	c.contains(c.restore(s, "bootstrap recover --key /root/key.txt --from /root/from-s3 --confirm-dead cp4,w1"), "life 2 of etcd")
+	c.contains(c.restore(s, "bootstrap recover --key /root/key.txt --from /root/from-s3 --confirm-dead cp4,w1"), "(restore #2)")
 	c.kubectl("get", "secret", "older")
-	c.awaitSays(s, time.Minute, "door: closed")
+	c.awaitSays(s, time.Minute, "Join policy is closed")
 	if keys := c.status(s).Door.Keys; !keys.Shut() {
 		t.Errorf("the member key did not come with the snapshot: %+v", keys)
 	}
@@ -109,9 +109,9 @@ func TestEtcdFaults(t *testing.T) {
 	c.kubectl("create", "configmap", "marker", "--from-literal", "a=as-it-was-written")
 	const db = "/var/lib/etcd/member/snap/db"
 	for i, fault := range []struct{ script, says string }{
-		{inEtcdImage + `run --rm "etcdutl snapshot restore ` + db + ` --skip-hash-check --data-dir /root/other --initial-cluster-token other"; rm -r /var/lib/etcd/member; mv /root/other/member /var/lib/etcd`, "it is of etcd cluster"},
+		{inEtcdImage + `run --rm "etcdutl snapshot restore ` + db + ` --skip-hash-check --data-dir /root/other --initial-cluster-token other"; rm -r /var/lib/etcd/member; mv /root/other/member /var/lib/etcd`, "this member belongs to etcd cluster"},
 		{"LC_ALL=C sed -i s/as-it-was-written/as-it-was-flipped/g " + db, "data inconsistency with peers"},
-		{"dd if=/dev/urandom of=" + db + " bs=8k count=1 conv=notrunc", "cannot start from it"},
+		{"dd if=/dev/urandom of=" + db + " bs=8k count=1 conv=notrunc", "cannot start from its data directory"},
 	} {
 		t.Run(fault.says, func(t *testing.T) { testOtherData(t, c, c.servers[i], fault.script, fault.says) })
 	}
@@ -132,7 +132,7 @@ func TestEtcdFaults(t *testing.T) {
 		}
 		c.sh(s, "systemctl restart muster")
 		c.eventually(time.Minute, "the agent to compare", func() error {
-			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'are not those of the others'")
+			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'data differs from the other members'")
 			return err
 		})
 		c.awaitThree()
@@ -143,7 +143,7 @@ func TestEtcdFaults(t *testing.T) {
 	for _, action := range []string{"ACTIVATE", "DEACTIVATE"} {
 		askEtcd(t, c, cp2, &struct{}{}, "maintenance/alarm", `{"action": "`+action+`", "alarm": "NOSPACE", "memberID": "`+c.etcdHeader(cp2)["member_id"]+`"}`)
 		if action == "ACTIVATE" {
-			c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd has no space")
+			c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd is out of space")
 		}
 	}
 	c.sh(cp2, "fallocate -l $(($(df --output=avail /var/lib/etcd | tail -1) - 20000))K /var/lib/etcd/filler")

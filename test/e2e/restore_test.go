@@ -112,11 +112,11 @@ func testSurvivor(t *testing.T, c *formation) {
 	c.sh(cp1, "kubectl create secret generic last-second --from-literal=a=b")
 	c.lose(c.named("cp2"), c.named("cp3"))
 	for _, s := range []*rig.Server{w1, cp1} {
-		c.awaitSays(s, 25*time.Second, "PROBLEM: etcd has 1 of 3 members", "cp2 has been silent since", "cp3 has been silent since", "First power 1", "bootstrap restore", "The directory has 1 of 3")
+		c.awaitSays(s, 25*time.Second, "PROBLEM: etcd has 1 of 3 members", "cp2 is unreachable (first seen", "cp3 is unreachable (first seen", "Power on at least 1", "bootstrap restore", "The directory has only 1 of 3")
 	}
 	t.Log(c.sh(cp1, "bootstrap status"))
-	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3"), "survivor, on cp1: revision", "no power: cp2,cp3", "3 of 5 founding servers")
-	c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd works, but on at most 1 of 3", "bootstrap replace cp2")
+	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3"), "survivor, on cp1: revision", "powered off: cp2,cp3", "3 of 5 founding servers")
+	c.awaitSays(cp1, 15*time.Second, "PROBLEM: etcd is degraded: at most 1 of 3", "bootstrap replace cp2")
 	c.kubectl("get", "secret", "last-second")
 	if after := c.etcdHeader(cp1); after["cluster_id"] == before["cluster_id"] || after["member_id"] == before["member_id"] || len(after["revision"]) != 13 {
 		t.Errorf("expected new ids and revisions: was %v, is %v", before, after)
@@ -132,7 +132,7 @@ func testDeadComeBack(t *testing.T, c *formation) {
 		c.must(s.Boot(c.ctx))
 	}
 	for _, s := range dead {
-		c.awaitSays(s, 2*time.Minute, s.Name+": cp1 has restored etcd without this server")
+		c.awaitSays(s, 2*time.Minute, s.Name+": cp1 restored etcd without this server")
 		// The kubelet's check needs neither the agent nor what that has learned.
 		c.contains(c.sh(s, "systemctl stop muster; rm "+layout.RestoreVote+"; ! bootstrap fence check-kubelet 2>&1; systemctl start muster"), "cp1 has restored etcd")
 		c.contains(c.sh(s, "pgrep -cx 'etcd|kubelet' || true"), "0")
@@ -149,11 +149,11 @@ func testDeadComeBack(t *testing.T, c *formation) {
 func testRestoreBehindCut(t *testing.T, c *formation) {
 	c.t = t
 	heal := c.cut("cp1 cp2", "cp3 w1 w2")
-	c.awaitSays(c.named("cp1"), time.Minute, "w1: not in sight", "w2: not in sight", "cp3: not in sight")
+	c.awaitSays(c.named("cp1"), time.Minute, "w1: unreachable", "w2: unreachable", "cp3: unreachable")
 	for _, command := range []string{"restore --confirm-dead cp3", "recover --confirm-dead cp3,w1,w2"} {
 		c.contains(c.refused(c.named("cp1"), "bootstrap "+command+" --yes"), "etcd has a leader")
 	}
-	c.contains(c.restore(c.named("cp3"), "bootstrap restore --confirm-dead cp1,cp2"), "life 2 of etcd begins on cp3")
+	c.contains(c.restore(c.named("cp3"), "bootstrap restore --confirm-dead cp1,cp2"), "cp3 is restoring etcd (restore #2)")
 	heal()
 	c.awaitThree()
 }
@@ -166,7 +166,7 @@ func testFromSnapshot(t *testing.T, c *formation) {
 	c.sh(cp1, "bootstrap rotate encryption --yes")
 	seen := c.kubectl("create", "configmap", "younger", "-o", "jsonpath={.metadata.resourceVersion}")
 	c.lose(dead...)
-	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3 --from "+filepath.Base(file)), "LOST: all changes since", "objects were made or changed")
+	c.contains(c.restore(cp1, "bootstrap restore --confirm-dead cp2,cp3 --from "+filepath.Base(file)), "DATA LOSS: all changes since", "objects have been created or modified")
 	c.kubectl("get", "secret", "last-second")
 	if left := c.kubectl("get", "configmap", "younger", "--ignore-not-found"); left != "" {
 		t.Errorf("the snapshot has %s", left)

@@ -26,7 +26,7 @@ func testLate(t *testing.T, c *formation) {
 	late, never := all[4], all[2]
 	c.servers = []*rig.Server{all[0], all[1], all[3]}
 	c.bootAll()
-	const sentence = "no leader yet: 4 of 5 votes needed, 3 here, missing: 2 that never answered (here: cp1, cp2, w1); "
+	const sentence = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp1, cp2, w1); "
 	for _, s := range c.servers {
 		c.eventually(2*time.Minute, s.Name+" to say for how many it waits", func() error {
 			list, err := readStatus(c.ctx, s)
@@ -57,10 +57,10 @@ func testLate(t *testing.T, c *formation) {
 	}
 	// Two lines without a name: who is missing, and for whom a place is kept.
 	want := []string{
-		"1 of 5 expected servers never answered, or were removed; the cluster was formed without them, they join when they are powered on; " +
-			"of the addresses in spec.discovery nobody is at " + never.Addr.String(),
-		"2 of 3 control planes: no other visible server may become one; spec.servers.eligible selects servers with the tag muster-role, or " +
-			"muster-role=control-plane; boot such a server, and it becomes a control plane",
+		"1 of 5 expected servers never responded or were removed; the cluster was formed without them, and they will join when they are powered on; " +
+			"no server was found at these addresses in spec.discovery: " + never.Addr.String(),
+		"2 of 3 control planes: no other reachable server is eligible; spec.servers.eligible selects servers with the tag muster-role, or " +
+			"muster-role=control-plane; boot a matching server to add a control plane",
 	}
 	for _, s := range c.servers {
 		c.eventually(time.Minute, s.Name+" to tell of the last", func() error {

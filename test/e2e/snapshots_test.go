@@ -75,7 +75,7 @@ func testDamagedSnapshots(t *testing.T, c *formation) {
 	c.must(err)
 	_, err = w.Write(good)
 	c.must(errors.Join(err, w.Close()))
-	for want, data := range map[string][]byte{"it is damaged": flipped, "it is cut short": good[:len(good)/2], "it belongs to another cluster": foreign.Bytes()} {
+	for want, data := range map[string][]byte{"the snapshot is corrupt": flipped, "the snapshot is truncated": good[:len(good)/2], "the snapshot belongs to another cluster": foreign.Bytes()} {
 		c.must(s.WriteFile(c.ctx, "/root/bad", data, 0o600))
 		c.contains(c.sh(s, "bootstrap snapshot --unpack /root/bad --to /root/out 2>&1 || echo exit $?; test ! -e /root/out"), want, "exit 65")
 	}
@@ -110,7 +110,7 @@ func testS3(t *testing.T, o *operator) {
 	for _, step := range []struct {
 		code int32
 		says string
-	}{{http.StatusForbidden, "answers 403"}, {http.StatusInsufficientStorage, "answers 507"}, {0, "timeout awaiting response"}} {
+	}{{http.StatusForbidden, "returned 403"}, {http.StatusInsufficientStorage, "returned 507"}, {0, "timeout awaiting response"}} {
 		answer.Store(step.code)
 		o.awaitSays(o.servers[3], 3*time.Minute, step.says)
 	}

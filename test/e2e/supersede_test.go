@@ -143,7 +143,7 @@ func (h *heldGO) testNobodyTakesOver(t *testing.T) {
 // awaitOrderNamed waits until each of the others names the command.
 func (h *heldGO) awaitOrderNamed() {
 	h.t.Helper()
-	command := regexp.MustCompile(`if it is permanently gone, power it off and run on a server that may become a control plane \(([^)]*)\): bootstrap supersede --epoch 0 --confirm-dead ([0-9a-f]{32})$`)
+	command := regexp.MustCompile(`if it is permanently lost, power it off and run on an eligible server \(([^)]*)\): bootstrap supersede --epoch 0 --confirm-dead ([0-9a-f]{32})$`)
 	var able []string
 	for _, s := range h.servers[:len(h.servers)-h.workers] {
 		able = append(able, s.Name)
@@ -160,7 +160,7 @@ func (h *heldGO) awaitOrderNamed() {
 			}
 			said := list[i].Waiting
 			found := command.FindStringSubmatch(said)
-			if found == nil || !strings.HasPrefix(said, h.old.Name+" was elected to create the first control plane and does not answer") {
+			if found == nil || !strings.HasPrefix(said, "the cluster: "+h.old.Name+" was elected to create the first control plane and is not responding") {
 				return fmt.Errorf("it is in phase %s and waits for %q, problem %q", list[i].Phase, said, list[i].Problem)
 			}
 			if named := strings.Split(found[1], ", "); !slices.Equal(named, able) {
@@ -185,11 +185,11 @@ func (h *heldGO) testOrderIsWeighed(t *testing.T) {
 		epoch, hw string
 		want      string
 	}{
-		{h.servers[len(h.servers)-1], "0", h.hw, "may not become a control plane"},
-		{h.next, "0", otherHW, "does not hold GO of epoch 0: " + h.old.Name},
-		{h.next, "1", h.hw, "epoch 1 is not the current one"},
+		{h.servers[len(h.servers)-1], "0", h.hw, "not eligible or not ready to become a control plane"},
+		{h.next, "0", otherHW, "does not hold GO for epoch 0: it is held by " + h.old.Name},
+		{h.next, "1", h.hw, "epoch 1 is not the current epoch"},
 	} {
-		if wrong.want == "may not become a control plane" && h.workers == 0 {
+		if wrong.want == "not eligible or not ready to become a control plane" && h.workers == 0 {
 			continue
 		}
 		for _, yes := range [][]string{nil, {"--yes"}} {
@@ -203,7 +203,7 @@ func (h *heldGO) testOrderIsWeighed(t *testing.T) {
 	said, err := h.next.Exec(h.ctx, "bootstrap", "supersede", "--epoch", "0", "--confirm-dead", h.hw)
 	h.must(err)
 	t.Logf("dry run on %s:\n%s", h.next.Name, said)
-	for _, want := range []string{h.old.Name + " (" + h.old.Addr.String(), "loses GO of epoch 0; this server leads epoch 1", "becomes invalid", "DANGER: if " + h.old.Name + " is still running", "Nothing was done: add --yes"} {
+	for _, want := range []string{h.old.Name + " (" + h.old.Addr.String(), "will lose GO for epoch 0; this server will lead epoch 1", "will become invalid", "DANGER: if " + h.old.Name + " is still running", "Dry run: nothing was changed. Add --yes"} {
 		if !strings.Contains(said, want) {
 			t.Errorf("the dry run lacks %q", want)
 		}
@@ -239,7 +239,7 @@ func (h *heldGO) testOthersForm(t *testing.T) {
 	began := time.Now()
 	said, err := h.next.Exec(h.ctx, "bootstrap", "supersede", "--epoch", "0", "--confirm-dead", h.hw, "--yes")
 	h.must(err)
-	if strings.Contains(said, "Nothing was done") {
+	if strings.Contains(said, "nothing was changed") {
 		t.Errorf("supersede --yes says:\n%s", said)
 	}
 	h.eventually(30*time.Second, h.next.Name+" to hold GO of epoch 1", func() error {

@@ -58,7 +58,7 @@ func (h *heldGO) testOldAlone(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if st = list[0]; !strings.HasPrefix(st.Waiting, "this server was elected to create the first control plane, but rebooted; it continues once ") {
+		if st = list[0]; !strings.HasPrefix(st.Waiting, "the cluster: this server was elected to create the first control plane, but rebooted; it will continue once ") {
 			return fmt.Errorf("it says %+v", list)
 		}
 		return nil
@@ -67,8 +67,8 @@ func (h *heldGO) testOldAlone(t *testing.T) {
 	if st.Problem != "" {
 		t.Errorf("its problem is %q", st.Problem)
 	}
-	const unconfirmed = "was not confirmed by enough servers since this boot"
-	h.staysDown("this server holds GO of epoch 0, which is not sealed and "+unconfirmed, "GO of epoch 0 "+unconfirmed)
+	const unconfirmed = "has not been confirmed by enough servers since boot"
+	h.staysDown("this server holds GO for epoch 0, which is not sealed and "+unconfirmed, "GO for epoch 0 "+unconfirmed)
 }
 
 // heldBack starts a unit of the old server by hand, which a condition skips.
@@ -116,7 +116,7 @@ func (h *heldGO) testOldAmongOthers(t *testing.T) {
 	h.t = t
 	h.must(h.old.Plug(h.ctx))
 	h.awaitStopped() // its agent was started anew by systemd, when it heard of the decree
-	const void, formed = "which was superseded: the node that was built here is no longer valid, and does not start", "a second kubeadm init would create a second cluster"
+	const void, formed = "and was superseded: the node on this server is no longer valid and will not start", "running kubeadm init again would create a second cluster"
 	h.staysDown(void, formed)
 	// And once more from power-on, now that it knows.
 	h.must(h.old.PowerLoss(h.ctx))
@@ -131,6 +131,7 @@ func (h *heldGO) testOldAmongOthers(t *testing.T) {
 // the status of another.
 func (h *heldGO) awaitStopped() {
 	h.t.Helper()
+	superseded := regexp.MustCompile("superseded by an operator: " + h.next.Name + " is (now )?the leader of epoch 1")
 	for _, s := range []*rig.Server{h.old, h.servers[len(h.servers)-1]} {
 		h.eventually(time.Minute, "the old server to say that it was superseded, on "+s.Name, func() error {
 			list, err := readStatus(h.ctx, s)
@@ -139,7 +140,7 @@ func (h *heldGO) awaitStopped() {
 			}
 			i := slices.IndexFunc(list, func(one member.Status) bool { return one.Name == h.old.Name })
 			if i < 0 || list[i].Phase != member.Stopped ||
-				!strings.Contains(list[i].Problem, "superseded by an operator's order: "+h.next.Name+" leads epoch 1") {
+				!superseded.MatchString(list[i].Problem) {
 				return fmt.Errorf("it says %+v", list)
 			}
 			return nil

@@ -136,11 +136,11 @@ func testReboots(t *testing.T, o *operator) {
 		o.awaitUpkeep(15*time.Minute, "w1 to say "+says, func(s member.Status) bool { return s.Name != worker.Name || strings.Contains(s.Upkeep.Detail, says) })
 		o.awaitCordoned(cordoned)
 	}
-	step(closed, "the window opens at", "cp2")
+	step(closed, "the maintenance window opens at", "cp2")
 	step(open, "default/kept-", "cp2 w1")
-	step(closed, "the window opens at", "cp2")
+	step(closed, "the maintenance window opens at", "cp2")
 	o.kubectl("delete", "poddisruptionbudget", "kept")
-	step(open, "it is back", "cp2 w1")
+	step(open, "rebooted; checking", "cp2 w1")
 	o.awaitUpkeep(3*time.Minute, "the last reboot", idle)
 	o.awaitCordoned("cp2")
 	for _, s := range o.servers {

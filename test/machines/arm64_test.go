@@ -22,7 +22,7 @@ func TestBootArm64(t *testing.T) {
 	s := &server{rack: r, name: "first", host: 11, board: 11, more: slices.Concat(disk(r.dir+"/disk.raw", "raw"), noCloud(t, site.render(t)))}
 	s.on(t)
 	s.says(t, "the agent has elected itself", "journalctl -u muster", "phase=leader")
-	s.says(t, "and names what it lacks", "bootstrap status", "the image lacks /usr/local/bin/kubeadm")
+	s.says(t, "and names what it lacks", "bootstrap status", "the image does not contain /usr/local/bin/kubeadm")
 	t.Log(s.sh(t, "uname -mr; bootstrap --version; bootstrap status; true"))
 	if failed := s.sh(t, "systemctl --failed --no-legend"); failed != "" {
 		t.Errorf("units failed:\n%s", failed)

@@ -85,7 +85,7 @@ func testLife(t *testing.T, s *server) {
 	}
 	s.on(t)
 	s.serves(t, "reboot")
-	order := regexp.MustCompile(`(?s)Stopped muster-announce.*ended container=default/web-.*(ended|killed) container=\S+/kube-apiserver.*ended container=\S+/etcd`)
+	order := regexp.MustCompile(`(?s)Stopped muster-announce.*stopped container=default/web-.*(stopped|killed) container=\S+/kube-apiserver.*stopped container=\S+/etcd`)
 	if said := s.sh(t, "journalctl -b -1 -o cat -u muster-announce -u muster-pods | sed -n '/^Stopping/,$p'"); !order.MatchString(said) {
 		t.Errorf("the shutdown was not as %s:\n%s", order, said)
 	}

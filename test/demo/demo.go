@@ -19,7 +19,7 @@ import (
 func demo(ctx context.Context, o options) error {
 	image, err := images.Ensure(ctx, images.Options{Cache: o.cache, Agent: o.agent, Log: os.Stderr})
 	if err != nil {
-		return fmt.Errorf("building the servers' image: %w", err)
+		return fmt.Errorf("building the server image: %w", err)
 	}
 	if err := rig.Destroy(ctx, o.dir, nil); err != nil {
 		return fmt.Errorf("removing the previous demo: %w", err)
@@ -35,7 +35,7 @@ func demo(ctx context.Context, o options) error {
 	if err := addServers(r, o.servers(), data); err != nil {
 		return err
 	}
-	fmt.Printf("\nPowering on %s, each with this user-data.\n", names(r.Servers(), ", "))
+	fmt.Printf("\nPowering on %s, all with the same user-data.\n", names(r.Servers(), ", "))
 	powerOn := time.Now()
 	if err := boot(ctx, r.Servers()); err != nil {
 		return err
@@ -54,7 +54,7 @@ func demo(ctx context.Context, o options) error {
 // serve runs a web server behind a Service, says how soon it answered, and returns its
 // address.
 func serve(ctx context.Context, r *rig.Rig, powerOn time.Time) (string, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("no Service answers after 2 minutes"))
+	ctx, cancel := context.WithTimeoutCause(ctx, 2*time.Minute, errors.New("the Service did not respond within 2 minutes"))
 	defer cancel()
 	// A node is Ready a moment before its flannel pod is.
 	if _, err := r.Kubectl(ctx, "rollout", "status", "--namespace=kube-flannel", "daemonset/kube-flannel-ds", "--request-timeout=0"); err != nil {
@@ -67,7 +67,7 @@ func serve(ctx context.Context, r *rig.Rig, powerOn time.Time) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	fmt.Printf("The Service got EXTERNAL-IP %s after %.1f s, and answered after %.1f s: %.0f s after power-on.\n",
+	fmt.Printf("The Service was assigned EXTERNAL-IP %s after %.1f s and responded after %.1f s (%.0f s after power-on).\n",
 		e.Address, e.Assigned.Seconds(), e.Answered.Seconds(), e.First.At().Sub(powerOn).Seconds())
 	return "http://" + e.Address.String(), nil
 }
@@ -79,15 +79,15 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 		return err
 	}
 	kubectl := filepath.Join(o.dir, "kubectl")
-	script := "#!/bin/sh\n# kubectl behind the top of rack, through the Elastic IP.\nexec " + strings.Join(argv, " ") + " \"$@\"\n"
+	script := "#!/bin/sh\n# Runs kubectl in the routers' network namespace, using the Elastic IP.\nexec " + strings.Join(argv, " ") + " \"$@\"\n"
 	if err := os.WriteFile(kubectl, []byte(script), 0o755); err != nil {
-		return fmt.Errorf("writing kubectl's script: %w", err)
+		return fmt.Errorf("writing the kubectl wrapper: %w", err)
 	}
 	hops, err := r.ToR().NextHops(ctx, netip.PrefixFrom(rig.ElasticIP, 32))
 	if err != nil {
 		return err
 	}
-	fmt.Printf("The routers send the API server's address, %s, to %v.\n\n", rig.ElasticIP, hops)
+	fmt.Printf("The routers forward traffic for the API endpoint %s to %v.\n\n", rig.ElasticIP, hops)
 	for _, command := range []string{"get nodes", "get pods -A", "get services"} {
 		out, err := r.Kubectl(ctx, strings.Fields(command)...)
 		if err != nil {
@@ -103,13 +103,14 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 	if err := keepPictures(ctx, r, o); err != nil {
 		return err
 	}
-	fmt.Printf(`Look around:
+	fmt.Printf(`Explore the cluster:
   %s get pods -A
-  make shell        a root shell on a control plane, or on NAME=node1: try bootstrap status
+  make shell        open a root shell on a control plane (or add NAME=node1), then run bootstrap status
+View the report and the timeline:
   %s, timeline.svg
-Break it, and bring it back:
+Simulate a control plane failure and restore the cluster:
   make disaster
-Stop:
+Stop the demo:
   make demo-down
 `, kubectl, filepath.Join(o.dir, "report.html"))
 	return nil
@@ -143,6 +144,6 @@ func explain(ctx context.Context, r *rig.Rig, o options) error {
 	if err := r.CollectLogs(ctx, logs); err != nil {
 		return err
 	}
-	fmt.Printf("Journals and consoles are in %s. The servers are still on; make demo-down removes them.\n", logs)
+	fmt.Printf("Journals and console logs are in %s. The servers are still running; to remove them, run make demo-down.\n", logs)
 	return nil
 }

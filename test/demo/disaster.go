@@ -20,11 +20,11 @@ func disaster(ctx context.Context, dir string) error {
 		if err := boot(ctx, off); err != nil {
 			return err
 		}
-		fmt.Printf("Booting %s with their old disks. Watch them with bootstrap status, in make shell.\nIt shows errors for about two minutes. They are back when all are ready and no line says PROBLEM.\n", names(off, " and "))
+		fmt.Printf("Booting %s from their existing disks. To follow the progress, run make shell and then bootstrap status.\nExpect errors for about two minutes. Recovery is complete when all servers are ready and no PROBLEM is reported.\n", names(off, " and "))
 		return nil
 	}
 	if len(planes) < 2 {
-		return errors.New("this demo has fewer than two control planes; make demo starts three")
+		return errors.New("this demo has fewer than two control planes; run make demo to start one with three")
 	}
 	lost := planes[1:]
 	for _, s := range lost {
@@ -32,15 +32,15 @@ func disaster(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	fmt.Printf(`%s have lost power. kubectl gets no answer; the web server still answers.
-Pretend that they are gone for good, and type:
+	fmt.Printf(`Powered off %s. The Kubernetes API is unavailable, but the web server is still responding.
+To restore the cluster as if these servers were permanently lost, run:
   make shell NAME=%s
   bootstrap status
   bootstrap restore
   bootstrap restore --confirm-dead %s --yes
   kubectl get nodes
   exit
-Run make disaster again to power them on: they learn of the restore, and rejoin.
+Then run make disaster again to power them on. They will detect the restore and rejoin the cluster.
 `, names(lost, " and "), planes[0].Name, names(lost, ","))
 	return nil
 }

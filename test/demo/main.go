@@ -45,17 +45,17 @@ func (o options) servers() int { return o.controlPlanes + o.workers }
 
 func run(ctx context.Context) error {
 	var o options
-	flag.IntVar(&o.controlPlanes, "control-planes", 3, "how many servers become control planes")
-	flag.IntVar(&o.workers, "workers", 2, "how many others")
-	flag.StringVar(&o.name, "name", "demo", "prefix of the network namespaces and cgroups")
-	flag.StringVar(&o.cache, "cache", os.Getenv("MUSTER_CACHE"), "directory of everything built (default: muster in the user's cache directory)")
-	flag.StringVar(&o.dir, "dir", "", "directory of the servers (default: demo in the cache)")
-	flag.StringVar(&o.agent, "agent", "bin/bootstrap", "the agent")
-	flag.StringVar(&o.userdata, "userdata", "bin/userdata", "the generator")
-	flag.DurationVar(&o.deadline, "deadline", 20*time.Minute, "when to give up")
-	down := flag.Bool("down", false, "remove the servers of an earlier demo")
-	lose := flag.Bool("disaster", false, "power off all control planes of the running demo but one")
-	shell := flag.String("shell", "", "open a shell on the `server` of the running demo (cp1: the first control plane; any); further arguments are run instead")
+	flag.IntVar(&o.controlPlanes, "control-planes", 3, "number of control planes")
+	flag.IntVar(&o.workers, "workers", 2, "number of workers")
+	flag.StringVar(&o.name, "name", "demo", "name prefix for network namespaces and cgroups")
+	flag.StringVar(&o.cache, "cache", os.Getenv("MUSTER_CACHE"), "build cache directory (default: muster in the user's cache directory)")
+	flag.StringVar(&o.dir, "dir", "", "directory for server disks and state (default: demo in the cache directory)")
+	flag.StringVar(&o.agent, "agent", "bin/bootstrap", "path to the bootstrap binary")
+	flag.StringVar(&o.userdata, "userdata", "bin/userdata", "path to the userdata binary")
+	flag.DurationVar(&o.deadline, "deadline", 20*time.Minute, "how long to wait for all nodes to be Ready")
+	down := flag.Bool("down", false, "stop the demo and remove its servers")
+	lose := flag.Bool("disaster", false, "power off all but one control plane, or power them on again")
+	shell := flag.String("shell", "", "open a shell on this `server` (a name, cp1 for the first control plane, or any), or run the remaining arguments on it")
 	flag.Parse()
 	var err error
 	if o.cache, err = images.DefaultCache(o.cache); err != nil {
@@ -72,7 +72,7 @@ func run(ctx context.Context) error {
 	case *shell != "":
 		return openShell(ctx, o.dir, *shell, flag.Args())
 	case flag.NArg() > 0:
-		return fmt.Errorf("unexpected argument %q; --help lists the flags", flag.Arg(0))
+		return fmt.Errorf("unexpected argument %q; see --help", flag.Arg(0))
 	}
 	return demo(ctx, o)
 }
@@ -80,7 +80,7 @@ func run(ctx context.Context) error {
 func open(dir string) (*rig.Rig, error) {
 	r, err := rig.Open(dir, nil)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("no demo runs in %s; make demo starts one", dir)
+		return nil, fmt.Errorf("no demo is running in %s; run make demo to start one", dir)
 	}
 	return r, err
 }

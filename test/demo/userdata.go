@@ -62,7 +62,7 @@ func foldWarnings(said string) string {
 	if n == 0 {
 		return said
 	}
-	return fmt.Sprintf("(%d warnings about the added lines are not shown; userdata check in that directory prints them)\n%s", n, warning.ReplaceAllString(said, ""))
+	return fmt.Sprintf("(%d warnings about the added lines are not shown; to see them, run userdata check in this directory)\n%s", n, warning.ReplaceAllString(said, ""))
 }
 
 // edit adapts the cluster file to the rig, and prints the lines that are new.
@@ -75,7 +75,7 @@ func edit(path string, servers int) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("\n$ $EDITOR cluster.yaml   # the demo's addresses, and what servers in containers need")
+	fmt.Println("\n$ $EDITOR cluster.yaml   # set the demo's addresses and the settings that containers need")
 	old := slices.Collect(strings.Lines(string(before)))
 	for line := range strings.Lines(string(after)) {
 		if !slices.Contains(old, line) && !strings.HasPrefix(strings.TrimSpace(line), "#") {

@@ -36,7 +36,7 @@ func (v view) formed() bool {
 
 // watch shows the view until all nodes are Ready or the deadline is there.
 func watch(ctx context.Context, r *rig.Rig, o options, start time.Time) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, o.deadline, fmt.Errorf("not all nodes are Ready after %v", o.deadline))
+	ctx, cancel := context.WithTimeoutCause(ctx, o.deadline, fmt.Errorf("timed out after %v waiting for all nodes to be Ready", o.deadline))
 	defer cancel()
 	out, last := screen.New(os.Stdout), ""
 	defer out.Show("")

@@ -21,7 +21,7 @@ func TestView(t *testing.T) {
 		},
 		{
 			Member: member.Member{Name: "w1", Address: netip.MustParseAddr("10.66.0.5"), Phase: member.Waiting},
-			Since:  now.Add(-90 * time.Second), Time: now, Waiting: "for the first control plane, which initialises",
+			Since:  now.Add(-90 * time.Second), Time: now, Waiting: "the cluster: cp1 is creating the first control plane",
 		},
 		{Member: member.Member{Name: "w2", Address: netip.MustParseAddr("10.66.0.7")}, Waiting: "for the problem", Problem: "no answer\nno route"},
 	}})
@@ -39,7 +39,7 @@ func TestView(t *testing.T) {
 	}
 	want := `SERVER  ADDRESS    ROLE           PHASE    SINCE  NODE   WAITING FOR
 cp1     10.66.0.3  control-plane  ready    12s    Ready
-w1      10.66.0.5  -              waiting  90s    -      for the first control plane, which initialises
+w1      10.66.0.5  -              waiting  90s    -      the cluster: cp1 is creating the first control plane
 w2      10.66.0.7  -              silent   0s     -      no answer; no route
 `
 	if diff := cmp.Diff(want, v.table()); diff != "" {

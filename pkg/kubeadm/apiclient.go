@@ -12,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/name"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // API speaks to one API server, as far as the boot and the upkeep of nodes need.
@@ -107,7 +108,7 @@ func (a *API) Node(ctx context.Context, name string) (n Node, found bool, err er
 		return Node{}, false, nil
 	}
 	if err != nil {
-		return Node{}, false, fmt.Errorf("reading node %s: %w", name, err)
+		return Node{}, false, fmt.Errorf("%w %s: %w", plan.ErrNodeRequest, name, err)
 	}
 	return o.node(), true, nil
 }

@@ -44,6 +44,10 @@ var ErrThrottled = errors.New("the API server is throttling requests")
 
 func (p Pod) String() string { return p.Namespace + "/" + p.Name }
 
+// ErrNodeRequest marks a failed API request for a node, as opposed to a fault on this server.
+// Agents of release 6396cf5 recognise it by its text.
+var ErrNodeRequest = errors.New("reading node")
+
 // NodeState is the state of a node in Kubernetes.
 type NodeState struct {
 	Ready      bool

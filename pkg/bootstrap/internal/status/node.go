@@ -2,6 +2,7 @@ package status
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -62,8 +63,10 @@ func (w *NodeWatcher) Run(ctx context.Context) error {
 			} else {
 				w.Board.SetWaitingForNode(reason)
 			}
-			if err != nil {
+			if errors.Is(err, plan.ErrNodeRequest) {
 				w.Board.SetNodeUnreadable(err)
+			} else if err != nil {
+				w.Board.SetProblem(err)
 			}
 		}
 		if err := session.Sleep(ctx, pause); err != nil {

@@ -178,9 +178,9 @@ const (
 const (
 	apiVersion = "apiserver.config.k8s.io/v1"
 	kind       = "EncryptionConfiguration"
-	head       = `# The keys with which this cluster's API servers encrypt Secrets in etcd, the same on every control
-# plane. A snapshot of etcd cannot be read without them: keep a copy of this file in another place.
-# To replace the key: bootstrap rotate encryption
+	head       = `# The keys that this cluster's API servers use to encrypt Secrets in etcd. The file is the same on every
+# control plane. muster's snapshots include it; keep a copy if you back up etcd in another way.
+# To rotate the key, run: bootstrap rotate encryption
 `
 )
 

@@ -172,7 +172,7 @@ func (s Server) routerRoutes(context.Context) member.Check {
 	for _, r := range want {
 		have, err := netlink.RouteGet(r.Dst.Addr().AsSlice())
 		if err != nil || !have[0].Src.Equal(r.Src.AsSlice()) || !have[0].Gw.Equal(r.Via.AsSlice()) {
-			return warn("The agent adds this route automatically. Run bootstrap net show to find conflicting routes.", "no route to router %s from %s via %s", r.Dst.Addr(), r.Src, r.Via)
+			return warn("The agent adds this route automatically. Run bootstrap net status to find conflicting routes.", "no route to router %s from %s via %s", r.Dst.Addr(), r.Src, r.Via)
 		}
 	}
 	if len(want) == 0 {

@@ -27,8 +27,8 @@ func TestArm64(t *testing.T) {
 	}{
 		{[]string{"--version"}, "arm64"},
 		{[]string{"metadata", "--platform", "packet", "--file", document}, "10.99.14.9"},
-		{[]string{"bake", "--root", root}, "laid /usr/local/bin/bootstrap\n"},
-		{[]string{"bake", "--root", root, "--verify"}, "no server's identity"},
+		{[]string{"bake", "--root", root}, "installed /usr/local/bin/bootstrap\n"},
+		{[]string{"bake", "--root", root, "--verify"}, "contains no server identity"},
 	} {
 		out, err := exec.CommandContext(t.Context(), "qemu-aarch64-static", append([]string{agent}, step.args...)...).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), step.says) {

@@ -24,7 +24,7 @@ func TestCopiedDisk(t *testing.T) {
 	if is := r.until("w2", "it is somebody", func(s member.Status) bool { return s.Inst != "" }); is.Inst == was.Inst {
 		t.Errorf("w2 has the disk of w1 and takes itself for it: instance %s", is.Inst)
 	}
-	if !r.journalHas("w2", "a cloned or moved disk") {
+	if !r.journalHas("w2", "the disk was cloned or moved") {
 		t.Error("w2 does not say that its disk is of other hardware")
 	}
 }
@@ -109,7 +109,7 @@ func TestWipe(t *testing.T) {
 		r.must(r.by["w2"].Wipe(r.ctx))
 		r.on("w2")
 		r.formed("cp1", "w1")
-		r.said("w2", "the node name is taken", "bootstrap replace")
+		r.said("w2", "the node name is already in use", "bootstrap replace")
 		r.replaced("cp1", "w2")
 		r.formed()
 	})

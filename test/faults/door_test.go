@@ -71,7 +71,7 @@ func (r *trial) keys(ca int, names ...string) {
 // knocks waits until a server and a control plane say that it waits, and returns its fingerprint.
 func (r *trial) knocks(name, why string) (fingerprint string) {
 	r.Helper()
-	r.said(name, "waits for approval", why)
+	r.said(name, "is waiting for approval", why)
 	own, err := r.by[name].Exec(r.ctx, "sh", "-c", "bootstrap status; test ! -e /var/lib/muster/pki/agent.crt")
 	r.must(err)
 	fingerprint = regexp.MustCompile(`[0-9a-f]{4}(-[0-9a-f]{4}){4}`).FindString(strings.ReplaceAll(own, r.plan.ID, ""))
@@ -103,8 +103,8 @@ func TestDoor(t *testing.T) {
 	r.bootWith("w3", r.invited(1, time.Hour))
 	r.formed("cp1", "w1", "w2", "w3", "late")
 	r.bootWith("w4", r.invited(1, time.Hour))
-	fingerprint := r.knocks("w4", "its invitation is used up")
-	if out := r.operate("cp1", "bootstrap", "status"); !strings.Contains(out, "door: closed") || !strings.Contains(out, "w4 ("+r.by["w4"].Address.String()) {
+	fingerprint := r.knocks("w4", "the invitation has reached its limit")
+	if out := r.operate("cp1", "bootstrap", "status"); !strings.Contains(out, "Join policy is closed") || !strings.Contains(out, "w4 ("+r.by["w4"].Address.String()) {
 		t.Error("status does not say that the door is closed, and who knocks")
 	}
 	r.operate("cp1", "bootstrap", "approve", fingerprint, "--yes")
@@ -138,15 +138,15 @@ func TestTenWays(t *testing.T) {
 		on, hardwareOf, why string
 		plan                Plan
 	}{
-		{"cp9", "", "founding places were free until", r.plan},
-		{"w9", "", "founding places were free until", r.plan},
-		{"cp9", "", "founding places were free until", named},
+		{"cp9", "", "admission of founding servers expired on", r.plan},
+		{"w9", "", "admission of founding servers expired on", r.plan},
+		{"cp9", "", "admission of founding servers expired on", named},
 		{"cp9", "cp2", "no TPM was recorded", named},
-		{"w9", "w1", "which was at", named},
-		{"cp9", "w1", "has another name", r.plan},
-		{"cp9", "", "it has no invitation", joining},
-		{"cp9", "", "its invitation is used up", r.invited(1, time.Hour)},
-		{"cp9", "", "its invitation ended", r.invited(3, -time.Second)},
+		{"w9", "w1", "which had the address", named},
+		{"cp9", "w1", "the hostname differs", r.plan},
+		{"cp9", "", "the server has no invitation", joining},
+		{"cp9", "", "the invitation has reached its limit", r.invited(1, time.Hour)},
+		{"cp9", "", "the invitation expired", r.invited(3, -time.Second)},
 		{"cp9", "", "not signed by a key in", damaged},
 	}
 	for round := range 2 {
@@ -190,7 +190,7 @@ func TestTPM(t *testing.T) {
 	r.formed(members...)
 	r.keys(0, members...)
 	r.on("w2")
-	r.knocks("w2", "its hardware is not known")
+	r.knocks("w2", "its hardware is unknown")
 	r.plan.Enrol = `{by: known, hardware: ["` + strings.TrimSpace(r.operate("w2", "bootstrap", "tpm")) + `"]}`
 	r.apply("cp1")
 	r.formed()
@@ -200,7 +200,7 @@ func TestTPM(t *testing.T) {
 	}
 	r.by["cp3"].TPM = other
 	r.on("cp3", "w1")
-	r.knocks("cp3", "does not show the TPM that cp3 had")
+	r.knocks("cp3", "did not present the TPM recorded for cp3")
 	r.must(r.by["cp3"].Wipe(r.ctx))
 	r.by["cp3"].TPM = own
 	r.on("cp3")
@@ -268,7 +268,7 @@ func closeReleased(t *testing.T, release released.Release) {
 	for _, name := range []string{"cp1", "w1", "w2"} {
 		r.until(name, "it runs today's agent", func(s member.Status) bool { return s.Agent.SHA256 == today && s.Agent.State == "" })
 	}
-	if out := r.operate("cp1", "bootstrap", "status"); !strings.Contains(out, "door: open") {
+	if out := r.operate("cp1", "bootstrap", "status"); !strings.Contains(out, "Join policy is open") {
 		t.Error("status does not say that the door is open")
 	}
 	r.powerCut("w2")
@@ -277,7 +277,7 @@ func closeReleased(t *testing.T, release released.Release) {
 	r.keys(0, "cp1", "w1")
 
 	r.on("w2", "w3")
-	r.operate("cp1", "bootstrap", "approve", r.knocks("w3", "it has no invitation"), "--yes")
+	r.operate("cp1", "bootstrap", "approve", r.knocks("w3", "the server has no invitation"), "--yes")
 	r.together(ca)
 	r.keys(0, "w2", "w3") // once they have exchanged their agents
 }

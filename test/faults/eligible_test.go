@@ -99,7 +99,7 @@ func TestEligible(t *testing.T) {
 		r.formed()
 		r.roles("b")
 		for _, name := range r.plan.Names {
-			r.cluster(name, "1 of 3 control planes: no other visible server may become one", "boot such a server, and it becomes a control plane")
+			r.cluster(name, "1 of 3 control planes: no other reachable server is eligible", "boot a matching server to add a control plane")
 		}
 	})
 	// None: each says what it lacks, and nothing is initialised.
@@ -107,8 +107,8 @@ func TestEligible(t *testing.T) {
 		variation(t)
 		r := beginEligible(t, 1, []string{"a", "b"}, "{tag: rack-a}", map[string]string{"b": "rack-b"})
 		r.on()
-		r.said("a", "this server may not become a control plane", "it has no tags")
-		r.said("b", "this server may not become a control plane", "its tags are rack-b")
+		r.said("a", "not eligible as a control plane", "this server has no tags")
+		r.said("b", "not eligible as a control plane", "this server's tags are rack-b")
 		r.calm(5 * time.Second)
 	})
 }

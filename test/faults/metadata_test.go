@@ -75,7 +75,7 @@ func TestMetadata(t *testing.T) {
 	}
 	began := time.Now()
 	r.on()
-	r.said("cp1", "the platform's metadata of this server", "the metadata service closed the connection")
+	r.said("cp1", "platform metadata (run bootstrap metadata", "the metadata service closed the connection")
 	r.said("w1", "is failing: it returned 500")
 	r.said("cp2", "the document has no BGP neighbours")
 	foreign := []string{"the metadata describes a different server: cp3 (cp3) has MAC " + r.by["cp3"].Hardware, "this machine has " + r.by["w2"].Hardware}
@@ -98,7 +98,7 @@ func TestMetadata(t *testing.T) {
 	r.must(r.by["w1"].PowerLoss(r.ctx))
 	r.must(r.by["w1"].On(r.ctx))
 	r.formed()
-	if !r.journalHas("w1", "metadata: the copy from an earlier boot is used") {
+	if !r.journalHas("w1", "metadata: using the cached copy from an earlier boot") {
 		t.Error("w1 came back by something else than the copy")
 	}
 }

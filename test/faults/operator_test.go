@@ -58,7 +58,7 @@ func TestSupersede(t *testing.T) {
 			r.restsIn(old, lost, before)
 			// And with the others.
 			r.Switch.Reset()
-			r.said(old, "superseded by an operator's order")
+			r.said(old, "superseded by an operator")
 			r.pause(5 * time.Second)
 			r.restsIn(old, lost, before)
 		})
@@ -97,7 +97,7 @@ func TestMajority(t *testing.T) {
 		variation(t)
 		r := begin(t, 3, 1, "cp1", "w1", "w2")
 		r.on("cp1", "w1")
-		r.said("cp1", "3 of 3 votes needed, 2 here", "bootstrap quorum --majority")
+		r.said("cp1", "3 of 3 votes needed, 2 present", "bootstrap quorum --majority")
 		r.calm(3 * time.Second)
 		r.operate("w1", lower...)
 		r.formed("cp1", "w1")
@@ -113,7 +113,7 @@ func TestMajority(t *testing.T) {
 			r.operate(name, lower...)
 		}
 		r.formed("cp1", "cp2", "w1")
-		r.said("cp3", "3 of 5 votes needed, 2 here")
+		r.said("cp3", "3 of 5 votes needed, 2 present")
 		r.Switch.Reset()
 		r.formed()
 	})

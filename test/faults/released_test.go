@@ -111,8 +111,8 @@ func (r *trial) together(ca string) {
 }
 
 // misunderstandings are what a server logs that reads what it does not know, or refuses
-// another one for what it is.
-const misunderstandings = `unknown field|no valid JSON|not valid JSON|cannot unmarshal|invalid character|has version|version [0-9]+, expected|run different agents|bad certificate|unknown authority|is not believed|panic:`
+// another one for what it is. They cover the wording of every release.
+const misunderstandings = `unknown field|no valid JSON|not valid JSON|cannot unmarshal|invalid character|has version|unsupported version|version [0-9]+(, expected|, but this| is not supported)|requires version|run different agents|running different agent versions|bad certificate|unknown authority|is not believed|panic:`
 
 // understood looks through the journals of all servers, of both releases.
 func (r *trial) understood() {

@@ -29,7 +29,7 @@ func (r *trial) strangerIsRefused() {
 	r.must(err)
 	calls, to := r.enrol("cp1")
 	for _, is := range []struct{ name, why string }{
-		{".", "is not a valid node name"}, {"=w2", "is not a valid node name"}, {"w2/status", "is not a valid node name"}, {w2.Inst, "is the id of an instance"},
+		{".", "is not a valid node name"}, {"=w2", "is not a valid node name"}, {"w2/status", "is not a valid node name"}, {w2.Inst, "is an instance ID"},
 	} {
 		_, err := calls.ClaimRole(r.ctx, to, agent.RoleRequest{Name: is.name, Address: balancerIP, Joining: true})
 		if err == nil || !strings.Contains(err.Error(), is.why) || strings.Contains(err.Error(), "\n") {

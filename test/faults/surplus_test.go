@@ -45,7 +45,7 @@ func TestSurplus(t *testing.T) {
 		r.must(r.by["cp1"].Fill(r.ctx, unfit))
 		r.on()
 		for _, name := range r.plan.Names {
-			r.said(name, "4 servers share this user-data, which expects 2", "with more than 3 nobody votes")
+			r.said(name, "4 servers share this user-data, which expects 2", "voting is suspended with more than 3 servers")
 		}
 		r.must(r.by["cp1"].Empty())
 		r.calm(5 * time.Second)
@@ -118,8 +118,8 @@ func TestOtherNumber(t *testing.T) {
 		}
 		r.must(r.by["cp1"].Fill(r.ctx, unfit))
 		r.on()
-		r.said("cp1", "w3 has expect: 5, this server has 3", "w4 has expect: 5, this server has 3")
-		r.said("w3", "has expect: 3, this server has 5")
+		r.said("cp1", "w3 has expect: 5, but this server has 3", "w4 has expect: 5, but this server has 3")
+		r.said("w3", "has expect: 3, but this server has 5")
 		r.must(r.by["cp1"].Empty())
 		r.formed("cp1", "w1", "w2")
 	})

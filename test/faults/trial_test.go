@@ -243,8 +243,8 @@ func (r *trial) surplus(names ...string) (rest []*Server) {
 	rest, err := AwaitFormed(ctx, r.those(names...), r.plan.Expect)
 	r.must(err)
 	for _, s := range rest {
-		r.said(s.Name, "is one more", "bootstrap approve")
-		r.said("cp1", s.Name, "the cluster already has the servers that it expects")
+		r.said(s.Name, "servers and already has", "bootstrap approve")
+		r.said("cp1", s.Name, "the cluster already has the expected number of servers")
 	}
 	lines, err := r.Ledger()
 	r.must(err)

@@ -42,7 +42,7 @@ func TestUpgrade(t *testing.T) {
 	tried := 0
 	for _, s := range r.those() {
 		st := r.until(s.Name, "it says why the bad agent is not taken", func(st member.Status) bool {
-			return strings.Contains(st.Problem, "bootstrap "+bad[:12]+" is pinned but not used: ") && strings.Contains(st.Problem, "this build is broken")
+			return strings.Contains(st.Problem, "bootstrap "+bad[:12]+" is pinned but not running: ") && strings.Contains(st.Problem, "this build is broken")
 		})
 		if st.Agent.State == member.AgentReturned {
 			tried++

@@ -115,7 +115,7 @@ func TestTokenJoinsOneNode(t *testing.T) {
 	if certificate, err := obtain(ctx, kubelet, kubeletRequest(t, "w1")); err != nil || certificate == "" {
 		t.Errorf("its own node: %q, %v", certificate, err)
 	}
-	if certificate, err := obtain(ctx, kubelet, kubeletRequest(t, "cp1")); err == nil || certificate != "" || !strings.Contains(err.Error(), "denied: muster: its token was made for node w1") {
+	if certificate, err := obtain(ctx, kubelet, kubeletRequest(t, "cp1")); err == nil || certificate != "" || !strings.Contains(err.Error(), "denied: muster: the bootstrap token is for node w1") {
 		t.Errorf("another node: %q, %v", certificate, err)
 	}
 	cancel()

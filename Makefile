@@ -29,7 +29,7 @@ help: ## list the targets
 	sed -n 's/^\([a-z0-9-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | awk -F'\t' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 build: go sysroot ## build bin/userdata and bin/bootstrap
-	[ -e bin/bootstrap ] || echo "make: compiling userdata and bootstrap (about 80 s on two cores, the first time)" >&2
+	[ -e bin/bootstrap ] || echo "make: compiling userdata and bootstrap (the first build takes about 80 s on two cores)" >&2
 	mkdir -p bin
 	$(PURE) $(QUICK) go build -trimpath -buildvcs=$(VCS) -ldflags '-s -w' -o bin/userdata ./cmd/userdata
 	$(DQLITE)
@@ -55,7 +55,7 @@ TEST_RACE = env -u CGO_CFLAGS -u CGO_LDFLAGS -u CC GOFLAGS= CGO_ENABLED=1 $(QUIC
 
 test: build ## run go vet and all tests that need no servers (ALL=1: include the long searches)
 	test/need.sh test
-	[ $$(id -u) = 0 ] || echo "make test: not root: tests in network namespaces and with mounts are skipped" >&2
+	[ $$(id -u) = 0 ] || echo "make test: not running as root; skipping tests that need network namespaces or mounts" >&2
 	$(DQLITE)
 	# Go's linker takes half the time of C's; it calls that one for dqlite alone.
 	GOFLAGS=$${GOFLAGS/-linkmode=external /}
@@ -160,7 +160,7 @@ fault-table: image ## inject thirty faults into a cluster, and record the first 
 crash-table: image ## power off a server at every step of joining the cluster, and print the results (45 minutes; ROUND=05: one of 21 formations)
 	rm -f bin/crash-table.md
 	MUSTER_E2E=crash MUSTER_CRASH_TABLE=$(CURDIR)/bin/crash-table.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 120m -run '^TestCrashTable$$$(if $(ROUND),/^round_$(ROUND)$$)' ./test/e2e
-	printf '| where the power went | on the disk then | on the disk at power-on | run again | ready after |\n|---|---|---|---|---|\n'
+	printf '| point of power loss | on disk before the power loss | on disk at power-on | rerun | ready after |\n|---|---|---|---|---|\n'
 	cat bin/crash-table.md
 
 faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agents with fault injection: make faults RUNS=200 SEED=1 AGENT=race SHORT=1 RUN=TestDoor
@@ -171,7 +171,7 @@ faults: root build $(if $(filter race,$(AGENT)),bin/bootstrap-race) ## run agent
 # The agent with the race detector in it, linked statically all the same.
 .PHONY: bin/bootstrap-race
 bin/bootstrap-race: go sysroot
-	echo "make: building the agent with the race detector (cold: about 2 minutes)" >&2
+	echo "make: building the agent with the race detector (the first build takes about 2 minutes)" >&2
 	$(DQLITE)
 	go build -race -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o $@ ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
@@ -197,7 +197,7 @@ bench: preflight build ## run the benchmarks and compare the results with the bu
 
 bench-gossip: go ## benchmark the roll call with 1,000 servers in virtual time and 100 processes in namespaces (requires root; 8 minutes)
 	test/need.sh test
-	[ $$(id -u) = 0 ] || echo "make bench-gossip: not root: the processes in namespaces are skipped" >&2
+	[ $$(id -u) = 0 ] || echo "make bench-gossip: not running as root; skipping the benchmarks that need network namespaces" >&2
 	$(PURE) go test -count=1 -v -timeout 20m -run 'TestScale' ./pkg/gossip -servers 1000
 	for way in static subnet; do $(PURE) go test -count=1 -v -run 'TestNamespaces' ./pkg/gossip -processes 100 -way $$way; done
 
@@ -214,31 +214,31 @@ sysroot:
 	if [ -e $(SYSROOT) ] || [ $$(id -u) = 0 ]; then
 		images/sysroot.sh $(ARCH) $(SYSROOT)
 	else
-		echo "make: unpacking the sysroot needs root, once; asking sudo" >&2
+		echo "make: unpacking the sysroot requires root (first build only); running sudo" >&2
 		sudo images/sysroot.sh $(ARCH) $(SYSROOT)
 	fi
 
 go:
 	if ! command -v go >/dev/null; then
-		echo "make: go is missing. Go 1.26 or newer is the one thing to install by hand: https://go.dev/dl/" >&2
+		echo "make: go not found in PATH. Install Go 1.26 or newer, the only prerequisite: https://go.dev/dl/" >&2
 		exit 69
 	fi
 	version=$$(go env GOVERSION)
 	if [ "$$(printf '%s\n' go1.26 "$$version" | sort -V | head -n 1)" != go1.26 ]; then
-		echo "make: this is $$version; muster needs Go 1.26 or newer: https://go.dev/dl/" >&2
+		echo "make: found $$version, but muster requires Go 1.26 or newer: https://go.dev/dl/" >&2
 		exit 69
 	fi
 
 # flannel requires a recent patch release of Go, which Go downloads unless GOTOOLCHAIN forbids it.
 preflight: go
 	if ! said=$$(go -C images/components/kubernetes list -m 2>&1); then
-		echo "make: this Go cannot compile the test servers' programs ($$said). Install a newer one: https://go.dev/dl/" >&2
+		echo "make: the installed Go cannot compile the test servers' binaries ($$said). Install a newer version: https://go.dev/dl/" >&2
 		exit 69
 	fi
 	test/preflight.sh "$(MAKECMDGOALS)" $(MUSTER_CACHE)
 
 root:
 	if [ $$(id -u) != 0 ]; then
-		echo "make: test servers are made of namespaces, mounts and cgroups, which only root can make; run: sudo make $(MAKECMDGOALS)" >&2
+		echo "make: root is required to create the test servers' namespaces, mounts and cgroups; run: sudo make $(MAKECMDGOALS)" >&2
 		exit 77
 	fi

@@ -8,7 +8,7 @@ prefix=$PWD/bin/minio
 PATH=$PATH:$prefix/bin
 if ! command -v minio >/dev/null; then
 	if ! command -v micromamba >/dev/null; then
-		echo "check-s3: minio is not in PATH. Install the MinIO server, or micromamba, which then installs it." >&2
+		echo "check-s3: minio not found in PATH. Install the MinIO server, or install micromamba to have it downloaded automatically." >&2
 		exit 69
 	fi
 	echo "check-s3: installing MinIO into $prefix" >&2

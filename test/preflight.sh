@@ -24,7 +24,7 @@ room() {
 	until [ -e "$dir" ]; do dir=$(dirname "$dir"); done
 	free=$(df --output=avail --block-size=1M "$dir" | tail -n 1)
 	free=$((free / 1024))
-	((free >= $2)) || problems+=("$1 has $free GiB free and needs $2. Free some space, or set $3 to a directory on another disk.")
+	((free >= $2)) || problems+=("$1 has $free GiB free and needs $2 GiB. Free up some space, or set $3 to a directory on another disk.")
 }
 
 # The first run also fills Go's caches, which are usually on the same disk.
@@ -35,7 +35,7 @@ else
 	room "$(go env GOCACHE)" 5 GOCACHE
 fi
 memory=$(awk '$1 == "MemTotal:" { print int($2 / 2^20 + 0.5) }' /proc/meminfo)
-((memory >= 6)) || problems+=("This machine has $memory GiB of memory, and five servers need 6. Use a larger one.")
+((memory >= 6)) || problems+=("This machine has $memory GiB of memory, but five servers need 6 GiB. Use a larger machine.")
 
 if [ "$(id -u)" != 0 ]; then
 	code=77
@@ -45,11 +45,11 @@ else
 	# Containers share this kernel and cannot load modules. A module may also be built in,
 	# so the checks below decide.
 	modprobe --quiet --all loop overlay veth bridge br_netfilter vxlan nf_tables 2>/dev/null
-	if try "Namespaces cannot be created" "$privileged" unshare --mount --net --pid --fork --ipc --uts --cgroup true &&
-		try "The cache directory cannot be created" "Set MUSTER_CACHE to another one." mkdir -p "$cache"; then
+	if try "Cannot create namespaces" "$privileged" unshare --mount --net --pid --fork --ipc --uts --cgroup true &&
+		try "Cannot create the cache directory" "Set MUSTER_CACHE to another directory." mkdir -p "$cache"; then
 		dir=$(mktemp -d "$cache/.preflight-XXXXXX")
 		mkdir "$dir"/{lower,upper,work,merged}
-		try "An overlay cannot be mounted in $cache" "Set MUSTER_CACHE to a directory on ext4 or XFS." \
+		try "Cannot mount an overlay file system in $cache" "Set MUSTER_CACHE to a directory on ext4 or XFS." \
 			unshare --mount mount -t overlay -o "lowerdir=$dir/lower,upperdir=$dir/upper,workdir=$dir/work" overlay "$dir/merged"
 		truncate --size 1M "$dir/disk"
 		# shellcheck disable=SC2016 # expanded by the inner shell
@@ -59,17 +59,17 @@ else
 		if command -v ip >/dev/null; then
 			for link in veth bridge "vxlan id 1 dstport 8472"; do
 				# shellcheck disable=SC2086 # the type has arguments
-				try "The kernel has no links of type ${link%% *}" "Run modprobe ${link%% *} on the host." unshare --net ip link add probe type $link
+				try "The kernel does not support ${link%% *} interfaces" "Run modprobe ${link%% *} on the host." unshare --net ip link add probe type $link
 			done
 		fi
-		try "The kernel does not filter bridged packets, which flannel needs" "Run modprobe br_netfilter on the host." \
+		try "The kernel does not filter bridged packets, which flannel requires" "Run modprobe br_netfilter on the host." \
 			unshare --net test -e /proc/sys/net/bridge/bridge-nf-call-iptables
 	fi
 	cgroup=$(awk '$3 == "cgroup2" && $2 ~ "^/sys/fs/cgroup" { print $2; exit }' /proc/self/mounts)
 	if [ -z "$cgroup" ]; then
-		problems+=("No cgroup2 is mounted below /sys/fs/cgroup. Run: mkdir /sys/fs/cgroup/unified && mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified")
-	elif try "Cgroups cannot be created in $cgroup" "$privileged" mkdir "$cgroup/muster-preflight-$$"; then
-		try "The kernel has no cgroup.kill, which powers servers off" "Use Linux 5.14 or newer." test -e "$cgroup/muster-preflight-$$/cgroup.kill"
+		problems+=("cgroup2 is not mounted under /sys/fs/cgroup. Run: mkdir /sys/fs/cgroup/unified && mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified")
+	elif try "Cannot create cgroups in $cgroup" "$privileged" mkdir "$cgroup/muster-preflight-$$"; then
+		try "The kernel does not support cgroup.kill, which is required to power off servers" "Use Linux 5.14 or newer." test -e "$cgroup/muster-preflight-$$/cgroup.kill"
 		rmdir "$cgroup/muster-preflight-$$"
 	fi
 fi

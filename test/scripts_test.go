@@ -33,13 +33,13 @@ func TestPreflightReportsEveryProblem(t *testing.T) {
 		code   int
 		want   []string
 	}{
-		"root": {`./preflight.sh demo "$1/cache"`, 69, []string{"has 0 GiB free and needs 12", "set MUSTER_CACHE", "cgroup"}},
+		"root": {`./preflight.sh demo "$1/cache"`, 69, []string{"has 0 GiB free and needs 12 GiB", "set MUSTER_CACHE", "cgroup"}},
 		"a user": {
 			`setpriv --reuid=65534 bash -s demo /cache <preflight.sh`, 77, []string{"Run: sudo make demo"},
 		},
 		"an unprivileged container": {
 			`setpriv --bounding-set=-sys_admin ./preflight.sh demo "$1/cache"`, 69,
-			[]string{"needs 12", "Namespaces cannot be created (unshare: ", "--privileged"},
+			[]string{"needs 12", "Cannot create namespaces (unshare: ", "--privileged"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -31,9 +31,9 @@ func main() {
 // leaves open.
 func run(ctx context.Context, args []string, stdout io.Writer) error {
 	flags := flag.NewFlagSet("labmetadata", flag.ContinueOnError)
-	path := flags.String("inventory", "lab.yaml", "the `file` that describes the servers, or a directory of such files; read anew for every request")
-	listen := flags.String("listen", ":80", "the `address` and port to answer on")
-	files := flags.String("files", "", "a `directory` that is served below /files/")
+	path := flags.String("inventory", "lab.yaml", "the `file` that describes the servers, or a directory of such files; reread on every request")
+	listen := flags.String("listen", ":80", "the `address` and port to listen on")
+	files := flags.String("files", "", "a `directory` to serve under /files/")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func run(ctx context.Context, args []string, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("listening: %w", err)
 	}
-	fmt.Fprintf(stdout, "http://%s tells %d servers of %s what they are\n", l.Addr(), len(servers), *path)
+	fmt.Fprintf(stdout, "http://%s is serving metadata from %s (servers: %d)\n", l.Addr(), *path, len(servers))
 	context.AfterFunc(ctx, func() { l.Close() })
 	service := &metadata.Service{Inventory: *path, Files: *files, Neighbour: metadata.Neighbour}
 	if err := service.Serve(l); !errors.Is(err, net.ErrClosed) && !errors.Is(err, http.ErrServerClosed) {

@@ -30,7 +30,7 @@ func TestRun(t *testing.T) {
 		ended <- run(ctx, []string{"--inventory", inventory, "--listen", "127.0.0.1:0", "--files", files}, writes)
 	}()
 	said, err := bufio.NewReader(reads).ReadString('\n')
-	if err != nil || !strings.HasSuffix(said, "tells 1 servers of "+inventory+" what they are\n") {
+	if err != nil || !strings.HasSuffix(said, " is serving metadata from "+inventory+" (servers: 1)\n") {
 		t.Fatalf("it says %q, %v", said, err)
 	}
 	base, _, _ := strings.Cut(said, " ")

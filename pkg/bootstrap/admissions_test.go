@@ -14,7 +14,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 	behindDoor(t, 1, 0, func(w *world) []string { w.book.founded = time.Now().Add(-door.FoundingTime); return nil }, func(t *testing.T, w *world, on []string) {
 		late := w.stranger("w2")
 		w.powerOn(late)
-		w.awaitKnock(late, "it has no invitation")
+		w.awaitKnock(late, "the server has no invitation")
 		w.powerOff(late.name)
 		fingerprint := member.Fingerprint(late.key)
 		approve := func() {
@@ -36,7 +36,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 			t.Errorf("after it has expired, status lists %+v", open())
 		}
 		w.powerOn(late)
-		w.awaitKnock(late, "its admission by approval expired")
+		w.awaitKnock(late, "admission by approval expired")
 
 		approve()
 		w.formed(2*time.Minute, late.name)

@@ -52,7 +52,7 @@ func TestMemberWithABadName(t *testing.T) {
 			}
 		}
 		from.Address = netip.MustParseAddr("192.0.2.66")
-		if _, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "taken") {
+		if _, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "already in use") {
 			t.Errorf("the name of a member: %v, want the directory's answer", err)
 		}
 		if diff := cmp.Diff(before, rows(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
@@ -144,7 +144,7 @@ func TestOldServersAndAnUpgradedCluster(t *testing.T) {
 		w.boot("cp3")
 		pass(time.Minute)
 		st := w.named("cp3").agent().session.Board.Read()
-		const want = "this server has Kubernetes v1.35.8, the cluster runs v1.36.8, and a control plane must have the same minor version"
+		const want = "this server has Kubernetes v1.35.8, but the cluster runs v1.36.8, and a control plane must have the same minor version"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)
 		}

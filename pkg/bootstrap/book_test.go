@@ -125,7 +125,7 @@ func (f fakeDirectory) BindKey(_ context.Context, inst, _, key string) error {
 		return err
 	}
 	if before, ok := w.bound[inst]; ok && before != key {
-		return fmt.Errorf("the instance enrolled with another key: %w", agent.ErrRefused)
+		return fmt.Errorf("the instance enrolled with a different key: %w", agent.ErrRefused)
 	}
 	w.bound[inst] = key
 	return nil
@@ -144,7 +144,7 @@ func (f fakeDirectory) ClaimRole(_ context.Context, c member.Claim) (member.Role
 			return row.Role, nil
 		}
 		if row.Name == c.Name {
-			return member.NoRole, fmt.Errorf("the node name is taken by %s", row.Inst)
+			return member.NoRole, fmt.Errorf("the node name is already in use by %s", row.Inst)
 		}
 		if row.Role == member.ControlPlane {
 			planes++

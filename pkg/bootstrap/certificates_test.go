@@ -57,7 +57,7 @@ func TestCertificatesWaitForControlPlanes(t *testing.T) {
 		defer w.shutdown()
 		w.powerOff("cp3")
 		w.sees(12*time.Minute, "cp1 to say whom it waits for", func() error {
-			if c := w.status("cp1").Certificates; !strings.Contains(c.Detail, "waits for cp3 to be Ready") || c.End.IsZero() {
+			if c := w.status("cp1").Certificates; !strings.Contains(c.Detail, "waiting for cp3 to be Ready") || c.End.IsZero() {
 				return fmt.Errorf("it says %+v", c)
 			}
 			return nil
@@ -120,7 +120,7 @@ func TestCertificatesWaitForATrial(t *testing.T) {
 		w.boot("cp1")
 		w.formed(10*time.Minute, "cp1")
 		w.sees(15*time.Minute, "cp1 to wait for the end of the trial", func() error {
-			if c := w.status("cp1").Certificates; !strings.Contains(c.Detail, "once the upgrade of this server's agent is finished") {
+			if c := w.status("cp1").Certificates; !strings.Contains(c.Detail, "renewal is waiting for this server's agent upgrade to finish") {
 				return fmt.Errorf("it says %+v", c)
 			}
 			return nil

@@ -64,7 +64,7 @@ func TestWrongClockDoesNotJoin(t *testing.T) {
 			others := slices.DeleteFunc([]string{"cp1", "cp2", "cp3", "w1"}, func(name string) bool { return name == late })
 			w.formed(10*time.Minute, others...)
 			st := s.agent().session.Board.Read()
-			if !strings.Contains(st.Waiting, "this server's clock to be right") || !strings.Contains(st.Problem, "this clock differs by 1h0m0s from the median of") {
+			if !strings.Contains(st.Waiting, "this server's clock to be synchronised") || !strings.Contains(st.Problem, "the clock differs by 1h0m0s from the median of") {
 				t.Errorf("%s: phase %s waits for %q, problem %q", late, st.Phase, st.Waiting, st.Problem)
 			}
 			s.skew.Store(0)
@@ -80,7 +80,7 @@ func TestClocksAreComparedWhenTheQuorumIsHere(t *testing.T) {
 		w.cluster.Spec.Time.Require, w.clockUnsynced = cluster.TimePeers, true
 		w.boot("cp1", "cp2", "w1")
 		pass(time.Minute + 300*time.Millisecond)
-		w.says("cp1", member.RollCall, "4 of 5 votes needed, 3 here")
+		w.says("cp1", member.RollCall, "4 of 5 votes needed, 3 present")
 		w.boot("w2")
 		began := time.Now()
 		w.awaitStage(t, w.named("cp1"), func(_ *world, s *testServer) bool { return s.state.GoDecided() })

@@ -89,9 +89,9 @@ func TestDefragWaitsOnlyForItsOwnSnapshot(t *testing.T) {
 		}
 		saving(true)
 		w.fragment(nil, "cp1")
-		w.says(time.Minute, "cp1", "defragmentation waiting: waiting for the snapshot")
+		w.says(time.Minute, "cp1", "defragmentation waiting: waiting for this server to finish saving an etcd snapshot")
 		saving(false)
-		w.says(5*time.Minute, "cp1", "reboot waiting: w2 does not answer")
+		w.says(5*time.Minute, "cp1", "reboot waiting: w2 is unreachable")
 		if _, attempts := w.defragmenting(); attempts != 1 {
 			t.Errorf("%d attempts", attempts)
 		}

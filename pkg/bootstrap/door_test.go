@@ -92,7 +92,7 @@ func (w *world) awaitKnock(s *testServer, why string) {
 	w.t.Helper()
 	w.awaitProblem(s.name, why)
 	fingerprint := member.Fingerprint(s.key)
-	if st := s.agent().session.Board.Read(); !strings.Contains(st.Problem, "waits for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
+	if st := s.agent().session.Board.Read(); !strings.Contains(st.Problem, "is waiting for approval") || !strings.Contains(st.Waiting, fingerprint) || s.Enrolled() {
 		w.t.Errorf("%s (enrolled: %v) waits for %q, problem %q", s.name, s.Enrolled(), st.Waiting, st.Problem)
 	}
 	for _, k := range w.status(w.inits[0]).Door.Knocks {
@@ -118,14 +118,14 @@ func TestUserDataOpensNothing(t *testing.T) {
 		name, why string
 		ask       func(w *world, s *testServer)
 	}{
-		{"cp8", "founding places were free until", nil},
-		{"w8", "founding places were free until", nil},
-		{"cp2", "founding places were free until", nil},
-		{"cp2", "the hardware of cp2, which is still visible", posesAs("cp2")},
-		{"w1", "the hardware of w1, which is still visible", posesAs("w1")},
-		{"cp9", "it has no invitation", func(w *world, s *testServer) { s.joinCA = w.named(w.inits[0]).caHash() }},
-		{"cp10", "used up", func(w *world, s *testServer) { w.invite(s, 1, time.Hour) }},
-		{"cp11", "its invitation ended", func(w *world, s *testServer) { w.invite(s, 2, -time.Second) }},
+		{"cp8", "admission of founding servers expired on", nil},
+		{"w8", "admission of founding servers expired on", nil},
+		{"cp2", "admission of founding servers expired on", nil},
+		{"cp2", "the hardware ID belongs to cp2, which is still reachable", posesAs("cp2")},
+		{"w1", "the hardware ID belongs to w1, which is still reachable", posesAs("w1")},
+		{"cp9", "the server has no invitation", func(w *world, s *testServer) { s.joinCA = w.named(w.inits[0]).caHash() }},
+		{"cp10", "the invitation has reached its limit", func(w *world, s *testServer) { w.invite(s, 1, time.Hour) }},
+		{"cp11", "the invitation expired", func(w *world, s *testServer) { w.invite(s, 2, -time.Second) }},
 		{"cp12", "the invitation is corrupt", func(w *world, s *testServer) { w.invite(s, 3, time.Hour); s.invitation = s.invitation[4:] }},
 		{"cp13", "not signed by a key in", func(w *world, s *testServer) { w.invite(s, 4, time.Hour); s.invitation = "Z" + s.invitation[1:] }},
 	}
@@ -165,7 +165,7 @@ func TestFoundingPlaceAndApproval(t *testing.T) {
 		meant, other := w.stranger("w2"), w.stranger("w2")
 		w.powerOn(meant)
 		w.powerOn(other)
-		w.awaitKnock(meant, "it has no invitation")
+		w.awaitKnock(meant, "the server has no invitation")
 		server := w.named("cp2").server()
 		if _, err := server.ApproveServer(t.Context(), true, meant.state.Hardware.HW); !errors.Is(err, agent.ErrRefused) {
 			t.Errorf("an approval by hardware ID: %v", err)
@@ -179,7 +179,7 @@ func TestFoundingPlaceAndApproval(t *testing.T) {
 			}
 		}
 		w.formed(time.Minute, meant.name)
-		w.awaitKnock(other, "it has no invitation")
+		w.awaitKnock(other, "the server has no invitation")
 		if planes, workers := w.roles(); planes != 3 || workers != 2 {
 			t.Errorf("%d control planes and %d workers", planes, workers)
 		}
@@ -190,11 +190,11 @@ func TestReinstalledBehindTheDoor(t *testing.T) {
 	for _, c := range []struct{ name, had, has, why string }{
 		{"w1", "", "", ""},
 		{"w1", "TPM", "TPM", ""},
-		{"w1", "TPM", "", "does not show the TPM that w1 had"},
+		{"w1", "TPM", "", "did not present the TPM recorded for w1"},
 		{"cp", "", "", "no TPM was recorded"},
 		{"cp", "TPM", "TPM", ""},
-		{"cp", "TPM", "another", "does not show the TPM"},
-		{"cp", "TPM", "copy of TPM", "did not accept the answer"},
+		{"cp", "TPM", "another", "did not present the TPM"},
+		{"cp", "TPM", "copy of TPM", "rejected this server's TPM challenge response"},
 	} {
 		t.Run(fmt.Sprintf("%s had %q has %q", c.name, c.had, c.has), func(t *testing.T) {
 			before := func(w *world) []string {
@@ -235,7 +235,7 @@ func TestCloseAndOpenByApply(t *testing.T) {
 		w.formed(2*time.Minute, "w1")
 		w.powerOff("w1")
 		r, err := w.apply("cp1", true, nil, "servers: {", "servers: {enrol: {by: known}, ")
-		if err != nil || !strings.Contains(strings.Join(r.Next, " "), "This closes the door") {
+		if err != nil || !strings.Contains(strings.Join(r.Next, " "), "This closes the join policy") {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		closed := member.KeyState{Serial: 1, Closed: true, Revision: 1}
@@ -247,8 +247,8 @@ func TestCloseAndOpenByApply(t *testing.T) {
 
 		late := w.joiner("w2", sleeper.joinCA)
 		w.boot("w2")
-		w.awaitKnock(late, "it has no invitation")
-		if r, err = w.apply("cp1", true, nil); err != nil || !strings.Contains(strings.Join(r.Next, " "), "DANGER: this opens the door") {
+		w.awaitKnock(late, "the server has no invitation")
+		if r, err = w.apply("cp1", true, nil); err != nil || !strings.Contains(strings.Join(r.Next, " "), "DANGER: this opens the join policy") {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		w.formed(3*time.Minute, "w2")

@@ -158,13 +158,13 @@ func TestDrainPolicies(t *testing.T) {
 			events     []string
 		}{
 			{name: "a replacement is left alone", pods: pods{operatorPod, cachePod}, state: drain.Done, left: "o+",
-				events: []string{"drain deletes pods or their data permanently: shop/cache (emptyDir data)"}},
+				events: []string{"drain will permanently delete pods or their data: shop/cache (emptyDir data)"}},
 			{name: "finalizer", pods: pods{stuckPod}, state: drain.TimedOut, left: "s", says: " UTC (finalizers: example.net/keep)",
 				events: []string{"drain timed out, retrying at 2000-01-01 01:"}},
 			{name: "wait", policy: cluster.Drain{OnTimeout: cluster.DrainWait}, pods: pods{heldPod}, state: drain.Pending, left: "h", says: "budget web",
 				events: []string{"drain is blocked: shop/held: the disruption budget web"}},
 			{name: "proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{heldPod}, state: drain.Done, left: "h",
-				events: []string{"drain timed out after 1m0s, proceeding with pods left: shop/held"}},
+				events: []string{"drain timed out after 1m0s, proceeding with pods remaining: shop/held"}},
 			{name: "protection outranks proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{operatorPod, protected},
 				state: drain.TimedOut, left: "o c", says: "shop/cache: protected by its annotation", events: []string{"drain timed out, retrying"}},
 			{name: "earlier control plane", earlier: true, pods: pods{cachePod}, state: drain.Done},
@@ -258,7 +258,7 @@ func TestProtectionIsEnforced(t *testing.T) {
 			t.Fatal(err)
 		}
 		r, err := w.server("cp1").Apply(t.Context(), true, spec.Text, nil)
-		if next := strings.Join(r.Next, "\n"); err != nil || !strings.Contains(next, "until they are gone: shop/cache on w1 (spec.upkeep.drain.emptyDir)") {
+		if next := strings.Join(r.Next, "\n"); err != nil || !strings.Contains(next, "until they are removed: shop/cache on w1 (spec.upkeep.drain.emptyDir)") {
 			t.Fatalf("apply: %v\n%s", err, next)
 		}
 		pass(time.Minute)

@@ -125,7 +125,7 @@ func TestAgentThatDoesNotKnowKeysOfSecrets(t *testing.T) {
 		w.boot("cp3")
 		pass(5 * time.Minute)
 		st := w.named("cp3").agent().session.Board.Read()
-		const want = "this cluster encrypts Secrets, and the agent of cp3 is of an earlier release"
+		const want = "this cluster encrypts Secrets, but the agent on cp3 is too old"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)
 		}
@@ -186,7 +186,7 @@ func TestRotationNeedsEveryControlPlane(t *testing.T) {
 		before := w.keysOf()
 		w.powerOff("cp3")
 		_, err := w.rotateKeys(t, true, "cp1")
-		if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "these do not: cp3 (") || fmt.Sprint(w.keysOf()) != fmt.Sprint(before) {
+		if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "these are unavailable: cp3 (") || fmt.Sprint(w.keysOf()) != fmt.Sprint(before) {
 			t.Errorf("%v, the keys are %v", err, w.keysOf())
 		}
 		w.boot("cp3")
@@ -220,7 +220,7 @@ func TestRotationWaitsForOwnTurn(t *testing.T) {
 			t.Fatalf("%+v, %v", turn, err)
 		}
 		r, err := server.RotateEncryption(t.Context(), true, true)
-		if err != nil || r.Step != "" || !strings.HasPrefix(r.State, "It is the turn of cp1,") || w.holder == "" {
+		if err != nil || r.Step != "" || !strings.HasPrefix(r.State, "Waiting for cp1,") || w.holder == "" {
 			t.Errorf("%+v, %v; the turn has %q", r, err, w.holder)
 		}
 		directory.ReleaseTurn(t.Context(), turn)
@@ -247,9 +247,9 @@ func TestKeysOfSecretsAreCompared(t *testing.T) {
 			r    agent.NewEncryption
 			want string
 		}{
-			{agent.NewEncryption{Sealed: stands.Sealed, Was: "another"}, "have changed meanwhile"},
-			{agent.NewEncryption{Sealed: other, Was: stands.Sum}, "which the new ones lack"},
-			{agent.NewEncryption{Sealed: []byte("kind: Pod"), Was: stands.Sum}, "reading the keys of Secrets that another control plane sent"},
+			{agent.NewEncryption{Sealed: stands.Sealed, Was: "another"}, "were changed concurrently"},
+			{agent.NewEncryption{Sealed: other, Was: stands.Sum}, "which is missing from the new keys"},
+			{agent.NewEncryption{Sealed: []byte("kind: Pod"), Was: stands.Sum}, "parsing the Secrets encryption keys from another control plane"},
 		} {
 			if err := server.SetEncryption(t.Context(), from, row.r); err == nil || !strings.Contains(err.Error(), row.want) || w.keysOf()["cp1"] != before {
 				t.Errorf("%v, want %q", err, row.want)
@@ -299,5 +299,5 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 
 // allRewritten reports whether a step of a rotation has re-encrypted the last Secret.
 func allRewritten(r Rotation) bool {
-	return r.Step == encryption.Rewrite && strings.HasSuffix(r.State, " 0 are left.")
+	return r.Step == encryption.Rewrite && strings.HasSuffix(r.State, " 0 remaining.")
 }

@@ -26,7 +26,7 @@ func TestEnrolmentBindsTheKey(t *testing.T) {
 					_, err := w.named(signer).server().Enrol(t.Context(), from, agent.EnrolRequest{CSR: []byte(s.inst + "/" + key)})
 					return err
 				}
-				if err := enrol("key of a liar"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "poses as it") {
+				if err := enrol("key of a liar"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "is impersonating it") {
 					t.Errorf("%s signed for %s with another key: %v", signer, victim, err)
 				}
 				if err := enrol(s.key); (err == nil) != (victim != leader) {
@@ -46,7 +46,7 @@ func TestEnrolmentWaitsForTheDirectory(t *testing.T) {
 		w.named("cp1").directoryFails = true
 		w.boot("cp1", "w1")
 		pass(time.Minute)
-		if s := w.named("w1"); s.Enrolled() || !strings.Contains(s.agent().session.Board.Read().Problem, "the directory of this server does not answer") {
+		if s := w.named("w1"); s.Enrolled() || !strings.Contains(s.agent().session.Board.Read().Problem, "the directory on this server is unavailable") {
 			t.Errorf("enrolled %v with no directory, problem %q", s.Enrolled(), s.agent().session.Board.Read().Problem)
 		}
 		w.mu.Lock()

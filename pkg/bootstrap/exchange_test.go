@@ -98,7 +98,7 @@ func (f fakeProgram) Exchange(_ context.Context, sum string) error {
 		p.onTrial--
 		p.last[f.s.name] = Exchange{To: sum}
 		if p.bad {
-			p.last[f.s.name] = Exchange{To: sum, Returned: "it was not ready within 3m0s"}
+			p.last[f.s.name] = Exchange{To: sum, Returned: "the new agent was not ready within 3m0s"}
 			return
 		}
 		p.running[f.s.name] = sum
@@ -148,7 +148,7 @@ func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 		defer w.shutdown()
 		w.pin(func(p *shelf) { p.pinned, p.fetchFail = "new", 2 })
 		pass(15 * time.Second)
-		if got := w.named("cp1").agent().session.Board.Read().Agent; got.State != member.AgentWaits || !strings.HasPrefix(got.Detail, "waits for w1, which ") {
+		if got := w.named("cp1").agent().session.Board.Read().Agent; got.State != member.AgentWaits || !strings.HasPrefix(got.Detail, "waiting for w1, which ") {
 			t.Errorf("cp1 says %+v", got)
 		}
 		pass(5 * time.Minute)
@@ -179,7 +179,7 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 				t.Errorf("order (-want +got)\n%s", diff)
 			}
 		})
-		const why = "it was not ready within 3m0s"
+		const why = "the new agent was not ready within 3m0s"
 		w.pin(func(p *shelf) {
 			if !p.fetched["w1 new"] {
 				t.Error("the agent that went back is pinned, and not there any more")
@@ -187,13 +187,13 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 		})
 		for name, want := range map[string]member.AgentStatus{
 			"w1":  {SHA256: "old", Pinned: "new", State: member.AgentReturned, Detail: why},
-			"cp1": {SHA256: "old", Pinned: "new", State: member.AgentHeld, Detail: "w1 tried it and went back: " + why},
+			"cp1": {SHA256: "old", Pinned: "new", State: member.AgentHeld, Detail: "the upgrade was rolled back on w1: " + why},
 		} {
 			st := w.named(name).server().Status(t.Context())
 			if diff := cmp.Diff(want, st.Agent); diff != "" {
 				t.Errorf("%s says (-want +got)\n%s", name, diff)
 			}
-			if problem := fmt.Sprintf("bootstrap new is pinned but not used: %s; pin another one, or see docs/operations.md", want.Detail); st.Problem != problem {
+			if problem := fmt.Sprintf("bootstrap new is pinned but not running: %s; pin a different agent, or see docs/operations.md", want.Detail); st.Problem != problem {
 				t.Errorf("%s has the problem %q, expected %q", name, st.Problem, problem)
 			}
 		}
@@ -225,7 +225,7 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 		})
 		pass(time.Minute)
 		for range 20 { // whenever it is asked
-			const want = "the upgrade to bootstrap new is stuck, and all other servers wait for it: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
+			const want = "the upgrade to bootstrap new is stuck and is blocking all other servers: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
 			if got := w.named("w1").server().Status(t.Context()).Agent; got.State != member.AgentTrial || got.Detail != want {
 				t.Fatalf("w1 says %+v", got)
 			}

@@ -105,8 +105,8 @@ func TestMissingIsInStatus(t *testing.T) {
 		w.formed(time.Hour, here...)
 		for _, name := range here {
 			list := w.named(name).server().Servers(t.Context())
-			want := "1 of 5 expected servers never answered, or were removed; the cluster was formed without them, they join when they are powered on; " +
-				"of the addresses in spec.discovery nobody is at " + w.named("w2").address.String()
+			want := "1 of 5 expected servers never responded or were removed; the cluster was formed without them, and they will join when they are powered on; " +
+				"no server was found at these addresses in spec.discovery: " + w.named("w2").address.String()
 			if last := list[len(list)-1]; len(list) != 5 || last.Name != "" || last.Problem != want {
 				t.Errorf("status on %s lists %d servers, the last %+v", name, len(list), last)
 			}
@@ -126,7 +126,7 @@ func TestMissingIsInStatus(t *testing.T) {
 func TestOriginIsInStatus(t *testing.T) {
 	inWorld(t, 2, 0, func(t *testing.T, w *world) {
 		cp1 := w.named("cp1")
-		cp1.origin = "the state on this disk was made on hardware a, this is b: a cloned or moved disk"
+		cp1.origin = "the state on this disk was created on hardware a, but this server is b: the disk was cloned or moved"
 		cp1.prepareFails = 5
 		w.boot("cp1")
 		pass(2 * time.Second)
@@ -149,8 +149,8 @@ func TestTracesAreInStatus(t *testing.T) {
 		cp1.traces = "/var/lib/etcd/member, /etc/kubernetes/kubelet.conf"
 		w.boot("cp1", "cp2")
 		pass(10 * time.Second)
-		w.says("cp1", member.RollCall, "there is no decree on this disk, but /var/lib/etcd/member, /etc/kubernetes/kubelet.conf: this server does not vote; "+
-			"to use it in this cluster, reinstall it")
+		w.says("cp1", member.RollCall, "no decree found on this disk, but /var/lib/etcd/member, /etc/kubernetes/kubelet.conf: this server cannot vote; "+
+			"to use this server in this cluster, reinstall it")
 		w.boot("cp3", "w1")
 		pass(10 * time.Second)
 		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
@@ -167,7 +167,7 @@ func TestOneHardwareTwiceIsInStatus(t *testing.T) {
 		pass(time.Minute)
 		hw := w.named("cp2").state.Hardware.HW
 		for name, lives := range map[string]string{"cp1": "10.0.0.3, 10.0.0.5", "cp2": "10.0.0.5, cp2 at 10.0.0.3", "cp3": "10.0.0.3, cp3 at 10.0.0.5"} {
-			want := "two running instances have the hardware ID " + hw + " (" + lives + "): neither votes; power one off, " +
+			want := "two running instances have the hardware ID " + hw + " (" + lives + "): neither can vote; power off one, " +
 				"or set spec.identity.source to mac if the firmware gives every server the same UUID"
 			if st := w.status(name); !strings.Contains(st.Waiting+st.Problem, want) || st.Phase != member.RollCall {
 				t.Errorf("%s: phase %s waits for %q, problem %q; expected %q", name, st.Phase, st.Waiting, st.Problem, want)
@@ -191,7 +191,7 @@ func TestAnotherConfigurationIsInStatus(t *testing.T) {
 		w.named("cp3").expect = 9 // began with 3
 		w.boot("cp1", "cp2", "cp3")
 		pass(5 * time.Second)
-		for name, want := range map[string]string{"cp1": "cp2 has expect: 9, this server has 3", "cp2": "cp1 has expect: 3, this server has 9"} {
+		for name, want := range map[string]string{"cp1": "cp2 has expect: 9, but this server has 3", "cp2": "cp1 has expect: 3, but this server has 9"} {
 			if got := w.status(name).Problem; !strings.Contains(got, want) {
 				t.Errorf("%s: problem %q, expected %q", name, got, want)
 			}
@@ -212,7 +212,7 @@ func TestChangedNumbersAfterSealed(t *testing.T) {
 		w.boot("cp2")
 		w.formed(5*time.Minute, "cp2")
 		st := w.status("cp2")
-		if want := "the user-data's expect, quorum or electors differ from those the cluster was formed with; it is sealed, so they are ignored"; !strings.Contains(st.Problem, want) ||
+		if want := "expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed"; !strings.Contains(st.Problem, want) ||
 			st.Waiting != "" || st.Role != member.ControlPlane {
 			t.Errorf("%s, waits for %q, problem %q; expected ready with %q", st.Role, st.Waiting, st.Problem, want)
 		}
@@ -241,10 +241,10 @@ func TestWaitersMissTheLeader(t *testing.T) {
 		leader := w.go3()
 		other := map[string]string{"cp1": "cp2", "cp2": "cp1", "cp3": "cp1"}[leader]
 		w.says(other, member.Waiting, "journalctl -u kubeadm-init")
-		w.says(leader, member.Initialising, "kubeadm init to end; here, journalctl -u kubeadm-init shows how far")
+		w.says(leader, member.Initialising, "kubeadm init (see journalctl -u kubeadm-init)")
 		w.powerOff(leader)
 		pass(time.Second)
-		w.says(other, member.Waiting, leader+" was elected to create the first control plane and does not answer")
+		w.says(other, member.Waiting, leader+" was elected to create the first control plane and is not responding")
 	})
 }
 
@@ -264,7 +264,7 @@ func TestReturnedHolderWaitsForConfirmation(t *testing.T) {
 			holder.initBlocks, holder.resumed = nil, 0
 			w.boot(leader)
 			pass(time.Minute)
-			w.says(leader, member.Initialising, "it continues once 2 of 3 servers confirm the election, 1 have so far")
+			w.says(leader, member.Initialising, "it will continue once 2 of 3 servers confirm the election (1 so far")
 			if st := holder.agent().session.Board.Read(); st.Problem != "" {
 				t.Errorf("done %t: it starts nothing, and has the problem %q", done, st.Problem)
 			}
@@ -305,7 +305,7 @@ func TestReadyIsNotForEver(t *testing.T) {
 		w.named("cp1").notReady = true
 		w.mu.Unlock()
 		pass(time.Minute)
-		w.says("cp1", member.Waiting, "Kubernetes to call this node Ready")
+		w.says("cp1", member.Waiting, "this node to become Ready")
 		w.mu.Lock()
 		w.named("cp1").notReady = false
 		w.mu.Unlock()

@@ -252,7 +252,7 @@ func TestNoGenerationWithoutKubernetes(t *testing.T) {
 		if w.book.lease.Generation != 0 {
 			t.Errorf("the Lease is %+v, expected generation 0", w.book.lease)
 		}
-		if got := w.problemOf("cp1"); !strings.Contains(got, "does not say which generation is the current one") {
+		if got := w.problemOf("cp1"); !strings.Contains(got, "the current generation cannot be read from the local API server") {
 			t.Errorf("status says %q", got)
 		}
 		for _, s := range w.servers {
@@ -313,7 +313,7 @@ func testOlderGeneration(t *testing.T, keys bool) {
 		at := slices.IndexFunc(w.rows, func(m member.Member) bool { return m.Inst == guest.Inst })
 		w.rows[at].Role = member.ControlPlane
 		w.mu.Unlock()
-		const why = "drops generation 0 of the directory for generation 1"
+		const why = "is switching from directory generation 0 to 1"
 		if keys {
 			if reply, err := cp.server().Authorities(t.Context(), guest, agent.AuthoritiesRequest{}); reply.Sealed != nil || !strings.Contains(fmt.Sprint(err), why) {
 				t.Errorf("CA keys by an older generation: %v", err)

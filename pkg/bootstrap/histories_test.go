@@ -33,7 +33,7 @@ func TestAnotherSpecOfThatNumber(t *testing.T) {
 		w.mu.Unlock()
 		pass(time.Minute)
 		for _, name := range []string{"cp1", "cp2"} {
-			if got := w.named(name).server().Status(t.Context()).Problem; !strings.Contains(got, "this server runs by another revision 1 of the spec than the cluster") {
+			if got := w.named(name).server().Status(t.Context()).Problem; !strings.Contains(got, "spec revision 1 on this server differs from the cluster's") {
 				t.Errorf("%s has the problem %q", name, got)
 			}
 		}
@@ -61,7 +61,7 @@ func TestLostNumberIsNotGivenAgain(t *testing.T) {
 		w.book.configMaps[rollout.SpecConfigMap] = versioned{map[string]string{"revision": "5", "cluster.yaml": "lost"}, was.version + 1}
 		w.mu.Unlock()
 		_, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.1")
-		if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "If none does, apply with --revision 0: what you apply becomes revision 6") {
+		if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "If none does, apply with --revision 0: your file becomes revision 6") {
 			t.Errorf("without --revision: %v", err)
 		}
 		zero := uint64(0)

@@ -30,16 +30,16 @@ func TestJoiningServers(t *testing.T) {
 		w.joiner("w9", "sha256:another")
 		w.boot("cp1", "w8", "w9")
 		pass(time.Hour)
-		w.says("cp1", member.RollCall, "no leader yet: 2 of 2 votes needed, 1 here, missing: 1 that never answered")
+		w.says("cp1", member.RollCall, "no leader yet: 2 of 2 votes needed, 1 present, missing: 1 that never responded")
 		for _, name := range []string{"w8", "w9"} {
-			w.says(name, member.RollCall, "this server joins the cluster with CA "+w.named(name).joinCA+" and waits to see one of its servers; check")
+			w.says(name, member.RollCall, "this server is joining the cluster with CA "+w.named(name).joinCA+" and is waiting for one of its servers to become reachable; check")
 		}
 		w.wantNoProblem(t, "cp1", "w8", "w9")
 
 		w.boot("w1")
 		w.formed(5*time.Minute, "cp1", "w1", "w8")
 		pass(time.Minute)
-		w.says("w9", member.RollCall, "the visible ones belong to another cluster: cp1, w1, w8: CA "+w.named("cp1").caHash())
+		w.says("w9", member.RollCall, "the reachable servers belong to another cluster: cp1, w1, w8: CA "+w.named("cp1").caHash())
 		w.wantNoProblem(t, "cp1", "w1", "w8", "w9")
 		inits, joins := w.ledger()
 		slices.Sort(joins)
@@ -68,7 +68,7 @@ func TestJoiningControlPlanes(t *testing.T) {
 		first.expect = 1
 		w.boot("cp4")
 		pass(time.Hour)
-		w.says("cp4", member.RollCall, "this server joins the cluster with CA "+first.joinCA)
+		w.says("cp4", member.RollCall, "this server is joining the cluster with CA "+first.joinCA)
 		if first.ownCAs != 0 {
 			t.Errorf("cp4 made CAs to lead with, %d times", first.ownCAs)
 		}
@@ -90,7 +90,7 @@ func TestJoiningControlPlanes(t *testing.T) {
 		boot("cp4")
 		boot("cp5")
 		// Those that joined are none of the expected ones, and do not know these.
-		for on, want := range map[string]string{"cp1": "1 of 4 expected servers never answered", "w1": "1 of 4 expected servers never answered", "cp4": "", "cp5": ""} {
+		for on, want := range map[string]string{"cp1": "1 of 4 expected servers never responded", "w1": "1 of 4 expected servers never responded", "cp4": "", "cp5": ""} {
 			list := w.named(on).server().Servers(t.Context())
 			if last := list[len(list)-1]; (want == "") != (last.Name != "") || !strings.HasPrefix(last.Problem, want) {
 				t.Errorf("the last line of status on %s is %+v", on, last)
@@ -130,7 +130,7 @@ func TestJoiningSuperseded(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.formed(10*time.Minute, "cp2")
-		if st := w.status("w8"); st.Phase != member.Stopped || !late.down.Load() || !strings.Contains(st.Problem, "cp2 leads epoch 1") {
+		if st := w.status("w8"); st.Phase != member.Stopped || !late.down.Load() || !strings.Contains(st.Problem, "cp2 is the leader of epoch 1") {
 			t.Errorf("w8 is in phase %s, stopped its units: %v, says %q", st.Phase, late.down.Load(), st.Problem)
 		}
 
@@ -138,7 +138,7 @@ func TestJoiningSuperseded(t *testing.T) {
 		late.nodeCA = "" // reset, as its sentence says
 		w.boot("w8")
 		pass(time.Minute)
-		w.says("w8", member.RollCall, "this server joins the cluster with CA "+late.joinCA)
+		w.says("w8", member.RollCall, "this server is joining the cluster with CA "+late.joinCA)
 		w.powerOff("w8")
 		late.joinCA = w.named("cp2").caHash()
 		w.boot("w8")

@@ -106,7 +106,7 @@ func TestOrderAnUpgrade(t *testing.T) {
 		w := newGrowing(t)
 		defer w.shutdown()
 		w.runs("v1.36.8", "")
-		if r, err := w.ordering(true, "v1.37.0", nil); err != nil || r.Is != 0 || len(r.Next) != 1 || r.Next[0] != "The cluster runs Kubernetes v1.36.8, and v1.37.0 in the cluster file is a note: nothing is upgraded." {
+		if r, err := w.ordering(true, "v1.37.0", nil); err != nil || r.Is != 0 || len(r.Next) != 1 || r.Next[0] != "The cluster runs Kubernetes v1.36.8. Version v1.37.0 in the cluster file is informational: nothing will be upgraded." {
 			t.Errorf("a note: %+v, %v", r, err)
 		}
 		for name, row := range map[string]struct {
@@ -114,7 +114,7 @@ func TestOrderAnUpgrade(t *testing.T) {
 			pins              []cluster.Pin
 			want              string
 		}{
-			"no lock file": {"v1.36.8", "", "v1.37.1", nil, "Kubernetes v1.37.1 cannot be ordered without the digests of its programs: run `userdata lock`"},
+			"no lock file": {"v1.36.8", "", "v1.37.1", nil, "cannot upgrade to Kubernetes v1.37.1 without the digests of its binaries: run `userdata lock`"},
 			"a minor back": {"v1.37.0", "", "v1.36.8", pinsOf("v1.36.8"), "the cluster runs Kubernetes v1.37.0 and cannot be downgraded"},
 			"a minor over": {"v1.35.8", "", "v1.37.1", pinsOf("v1.37.1"), "the cluster runs Kubernetes v1.35.8, and upgrading to v1.37.1 would skip a minor version"},
 			"a lost argument": {"v1.36.8", "etcd: {local: {extraArgs: [{name: experimental-memory-mlock, value: 'true'}]}}", "v1.37.1", pinsOf("v1.37.1"),
@@ -134,11 +134,11 @@ func TestOrderAnUpgrade(t *testing.T) {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
 		want := []string{
-			"This upgrades Kubernetes from v1.36.8 to v1.37.1, one server after the other: cp1. Nothing begins before every server has fetched it, and etcd is saved.",
-			"kubeadm writes the manifests of the control plane, the kubelets' config.yaml, CoreDNS and kube-proxy anew. What its ConfigMaps and /etc/kubernetes/patches say survives.",
-			"WARNING: these changes on cp1 are lost, unless a patch makes them: etcd.yaml --log-level.",
-			"WARNING: programs still ask for APIs that v1.37.1 does not have any more: policy/v1beta1 podsecuritypolicies. Change them first; the audit log says who asks.",
-			"Programs still ask for APIs that go later: x.k8s.io/v1 xs (until v1.40).",
+			"This upgrades Kubernetes from v1.36.8 to v1.37.1, one server at a time: cp1. The upgrade starts after every server has downloaded the new version and an etcd snapshot has been saved.",
+			"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in its ConfigMaps and in /etc/kubernetes/patches are preserved.",
+			"WARNING: these changes on cp1 will be lost unless you add them as patches: etcd.yaml --log-level.",
+			"WARNING: clients still use APIs that are removed in v1.37.1: policy/v1beta1 podsecuritypolicies. Migrate them first; the audit log identifies the clients.",
+			"Clients still use APIs that will be removed in a later version: x.k8s.io/v1 xs (removed in v1.40).",
 		}
 		if diff := cmp.Diff(want, r.Next); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)

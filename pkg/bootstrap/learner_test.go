@@ -89,7 +89,7 @@ func TestEtcdIsBehind(t *testing.T) {
 		for _, step := range []agent.LeaveStep{agent.LeaveEtcd, agent.LeaveEnd} {
 			cp1.behind = "cp3"
 			_, err := cp1.server().Leave(t.Context(), agent.Caller{Inst: cp3.inst}, agent.LeaveRequest{Step: step})
-			if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "the etcd of this server does not know yet that cp3 is a member") {
+			if !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "the local etcd member list is stale and does not include cp3 yet") {
 				t.Errorf("%s: %v", step, err)
 			}
 		}

@@ -45,7 +45,7 @@ func TestLeave(t *testing.T) {
 		}}
 		told, err := s.server().Leaving(t.Context(), false, OrderLeave)
 		text := strings.Join(told, "\n")
-		if err != nil || !strings.Contains(text, "drained: 2 pods") || !strings.Contains(text, "restarts the pod default/bare") || strings.Contains(text, "2 voters are left") != plane {
+		if err != nil || !strings.Contains(text, "drained: 2 pods") || !strings.Contains(text, "pod default/bare has no controller") || strings.Contains(text, "remaining voters: 2") != plane {
 			t.Fatalf("the plan: %v\n%s", err, text)
 		}
 		if got := w.departedNow(); len(got) > 0 {
@@ -145,8 +145,8 @@ func TestLeaveIsRefused(t *testing.T) {
 		want   string
 	}{
 		{"the only control plane", 1, nil, agent.ErrRefused, "is the only control plane"},
-		{"another of three is off", 3, []string{"cp3"}, agent.ErrRefused, "1 are healthy and 2 are needed; start first: cp3"},
-		{"the other of two is off", 2, []string{"cp2"}, agent.ErrNotReady, "no other control plane answers"},
+		{"another of three is off", 3, []string{"cp3"}, agent.ErrRefused, "1 healthy, 2 required); start cp3 first"},
+		{"the other of two is off", 2, []string{"cp2"}, agent.ErrNotReady, "no other control plane is reachable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inCluster(t, c.planes, 1, func(t *testing.T, w *world, _ []string) {

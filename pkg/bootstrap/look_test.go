@@ -84,7 +84,7 @@ func TestAlarm(t *testing.T) {
 		d := &w.named("w1").doctor
 		pass(time.Minute)
 		d.with(func() {
-			d.failed = []member.Check{{Name: "kubelet", State: member.CheckFail, Text: "the kubelet does not run", Since: time.Now()}}
+			d.failed = []member.Check{{Name: "kubelet", State: member.CheckFail, Text: "kubelet is not running", Since: time.Now()}}
 		})
 		pass(5 * time.Minute)
 		_, causes := w.named("w2").server().Diagnose(t.Context())
@@ -98,7 +98,7 @@ func TestAlarm(t *testing.T) {
 		w.powerOff("w2")
 		pass(time.Minute)
 		d.with(func() {
-			if last := d.console[len(d.console)-1]; !strings.Contains(last, "w2 has been silent") || d.node != "" {
+			if last := d.console[len(d.console)-1]; !strings.Contains(last, "w2 is unreachable (first seen") || d.node != "" {
 				t.Errorf("console %q, node %q", last, d.node)
 			}
 		})

@@ -30,7 +30,7 @@ func TestDeletedNodeComesBack(t *testing.T) {
 		for name, role := range map[string]string{"w1": "worker", "cp2": "control-plane"} {
 			w.deleteNode(name)
 			w.awaitStage(t, w.named(name), func(_ *world, s *testServer) bool { return s.agent().session.Board.Read().Waiting != "" })
-			w.says(name, member.Waiting, "its node "+name+" to be created again, because somebody deleted it; to remove a server permanently, run bootstrap leave on it")
+			w.says(name, member.Waiting, "node "+name+" to be recreated after it was deleted; to remove a server permanently, run bootstrap leave on it")
 			w.formed(10*time.Second, all...)
 			if got := w.returnedOf(name); !slices.Equal(got, []string{name + " " + role}) {
 				t.Errorf("%s came back as %q", name, got)
@@ -57,7 +57,7 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 		w.powerOff("cp1")
 		w.deleteNode("w1")
 		pass(time.Minute)
-		w.says("w1", member.Waiting, "a control plane to say whether this server is still a member")
+		w.says("w1", member.Waiting, "a control plane to confirm that this server is still a member")
 		w.boot("cp1")
 		w.formed(time.Minute, "cp1", "w1")
 
@@ -66,7 +66,7 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 		}
 		w.deleteNode("w1")
 		pass(10 * time.Minute)
-		w.says("w1", member.Waiting, "nothing: this server was removed from the cluster; to bring it back")
+		w.says("w1", member.Waiting, "a reset: this server was removed from the cluster; to rejoin")
 		if got := w.returnedOf("w1"); len(got) != 1 {
 			t.Errorf("w1 came back %d times, expected once, before it was removed", len(got))
 		}
@@ -100,7 +100,7 @@ func TestStatusSaysThatEtcdIsFull(t *testing.T) {
 		}
 		full(true)
 		pass(20 * time.Second)
-		w.says("cp1", member.Waiting, "etcd's database is full (alarm NOSPACE)")
+		w.says("cp1", member.Waiting, "free space in etcd: the database is full (alarm NOSPACE)")
 		full(false)
 		w.formed(5*time.Second, "cp1")
 	})
@@ -116,7 +116,7 @@ func TestStatusSaysWhomEtcdMisses(t *testing.T) {
 			t.Errorf("with two of three: %s", got)
 		}
 		w.powerOff("cp3")
-		const want = "etcd to have a majority: 1 of 3 members answer, and 2 are needed; power on cp2, cp3"
+		const want = "etcd quorum: 1 of 3 members responding, 2 required; power on cp2, cp3"
 		if got, _ := a.status.Node.NotReady(t.Context(), unreachable); got != want {
 			t.Errorf("with one of three: %s", got)
 		}

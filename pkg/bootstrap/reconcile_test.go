@@ -78,7 +78,7 @@ func TestRotationStartsOverAfterRestore(t *testing.T) {
 			t.Fatal("the Secrets were not rewritten")
 		}
 		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Stopped = true })
-		if _, err := w.rotateKeys(t, false, "cp1"); err == nil || !strings.Contains(err.Error(), "taking part in a restore") {
+		if _, err := w.rotateKeys(t, false, "cp1"); err == nil || !strings.Contains(err.Error(), "taking part in an etcd restore") {
 			t.Errorf("a rotation during the restore: %v", err)
 		}
 		w.unpack(before, cp1)

@@ -70,27 +70,27 @@ func TestReplace(t *testing.T) {
 			told, err := operator.Replace(t.Context(), yes, victim)
 			return strings.Join(told, "\n"), err
 		}
-		if _, err := replace(true); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "is still visible") {
+		if _, err := replace(true); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "is still reachable") {
 			t.Fatalf("while it runs: %v", err)
 		}
 		w.powerOff(victim)
 		w.reborn(victim)
 		w.boot(victim)
 		w.until(5*time.Minute, "the new one to wait for its name", func() error {
-			if st := w.named(victim).agent().session.Board.Read(); !strings.Contains(st.Problem, "name is taken") {
+			if st := w.named(victim).agent().session.Board.Read(); !strings.Contains(st.Problem, "name is already in use") {
 				return fmt.Errorf("it says %+v", st)
 			}
 			return nil
 		})
 		if victim[0] == 'c' {
 			w.etcdAnswers(true)
-			if _, err := replace(true); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "the etcd of "+victim) {
+			if _, err := replace(true); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "etcd on "+victim) {
 				t.Errorf("while its etcd answers, out of gossip's sight: %v", err)
 			}
 			w.etcdAnswers(false)
 		}
 		told, err := replace(false)
-		if err != nil || !strings.Contains(told, "loses its node in Kubernetes") || strings.Contains(told, "2 voters are left") != (victim[0] == 'c') {
+		if err != nil || !strings.Contains(told, "its Node and directory entry will be deleted") || strings.Contains(told, "remaining voters: 2") != (victim[0] == 'c') {
 			t.Errorf("the plan: %v\n%s", err, told)
 		}
 		if len(w.graves.departed) > 0 {
@@ -129,7 +129,7 @@ func TestReplaceTakesTheTurn(t *testing.T) {
 		turn(w.named("w1").inst)
 		operator := w.named("cp1").server()
 		_, err := operator.Replace(t.Context(), true, "cp3")
-		if !errors.Is(err, agent.ErrNotReady) || !strings.HasPrefix(err.Error(), "w1 is joining, and the members of etcd change one at a time") {
+		if !errors.Is(err, agent.ErrNotReady) || !strings.HasPrefix(err.Error(), "w1 is joining, and only one etcd membership change can run at a time") {
 			t.Errorf("while another joins: %v", err)
 		}
 		if got := w.departedNow(); len(got) > 0 {
@@ -151,7 +151,7 @@ func TestReplaceKeepsEtcd(t *testing.T) {
 		w.powerOff("cp2")
 		w.powerOff("cp3")
 		_, err := w.named("cp1").server().Replace(t.Context(), true, "cp3")
-		if !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "1 are healthy and 2 are needed; start first: cp2") {
+		if !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "1 healthy, 2 required); start cp2 first") {
 			t.Errorf("%v, expected a refusal for etcd's sake", err)
 		}
 		if len(w.graves.departed) > 0 {

@@ -101,14 +101,14 @@ func TestMissingAreNamed(t *testing.T) {
 			w.powerOff(name)
 		}
 		w.boot("w1")
-		w.awaitCause("w1", "cp3 has been silent since")
+		w.awaitCause("w1", "cp3 is unreachable (first seen")
 	})
 }
 
 func TestUndecidedOrderEnds(t *testing.T) {
 	inCluster(t, 1, 0, func(t *testing.T, w *world, _ []string) {
 		_ = fakeUpkeep{w.named("cp1")}.do("", func(u *upkept) { u.vote.Stopped = true })
-		if w.awaitCause("cp1", "its etcd is stopped"); w.hasDone("order cp1") == nil {
+		if w.awaitCause("cp1", "etcd is stopped for a restore request"); w.hasDone("order cp1") == nil {
 			t.Error("it ended an order that may be under way")
 		}
 		w.eventually(recovery.OrderTimeout+time.Minute, "the end", func() error {

@@ -44,7 +44,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				}
 				pass(time.Minute) // until gossip has noticed
 				if row.notReady {
-					w.named("cp1").agent().session.Board.Update(func(s *member.Status) { s.Restore = "it restores the data of etcd" })
+					w.named("cp1").agent().session.Board.Update(func(s *member.Status) { s.Restore = "restoring etcd data" })
 				}
 				var restored encryption.Keys
 				_ = fakeUpkeep{w.named("cp2")}.do("", func(*upkept) {

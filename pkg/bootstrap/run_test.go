@@ -120,7 +120,7 @@ func TestWaitIsExplained(t *testing.T) {
 			t.Errorf("kubeadm init ran on %v with 3 of 5 servers", inits)
 		}
 		st := w.named("w1").agent().session.Board.Read()
-		for _, want := range []string{"4 of 5 votes needed", "3 here", "power them on"} {
+		for _, want := range []string{"4 of 5 votes needed", "3 present", "power on the missing servers"} {
 			if !strings.Contains(st.Waiting, want) {
 				t.Errorf("w1 waits for %q, expected it to say %q", st.Waiting, want)
 			}

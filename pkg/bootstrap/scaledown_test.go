@@ -41,12 +41,12 @@ func TestShrink(t *testing.T) {
 		w.mu.Unlock()
 		r, err := w.apply("cp2", true, nil) // cp2 is not spared for being the one that is asked
 		next := strings.Join(r.Next, "\n")
-		if err != nil || r.Was != 1 || r.Is != 2 || !strings.Contains(next, "one after the other: cp3, cp2.") {
+		if err != nil || r.Was != 1 || r.Is != 2 || !strings.Contains(next, "one at a time: cp3, cp2.") {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		w.awaitLeft("cp3")
 		pass(time.Minute)
-		const why = "revision 2 of the spec has controlPlanes: 1, and this one is surplus; its node is being drained (since "
+		const why = "spec revision 2 sets controlPlanes: 1, so this control plane is surplus; draining the node (since "
 		if got := w.status("cp2"); !strings.HasPrefix(got.Spared, why) || !strings.Contains(got.Spared, "default/held: ") || got.Phase != member.Ready {
 			t.Errorf("cp2 is %s and says %q, expected to wait for its pod", got.Phase, got.Spared)
 		}

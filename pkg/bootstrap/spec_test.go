@@ -280,7 +280,7 @@ func TestApplyWaitsForATrial(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		pass(time.Minute)
-		if lag := w.status("cp1").Spec.Lag; cp1.starts != before || lag != "revision 1 of the spec waits for the trial of this server's new agent, minutes at most" {
+		if lag := w.status("cp1").Spec.Lag; cp1.starts != before || lag != "spec revision 1 is deferred until the new agent's trial period ends (a few minutes at most)" {
 			t.Errorf("started %d times, expected %d; says %q", cp1.starts, before, lag)
 		}
 		trial(false)
@@ -309,7 +309,7 @@ func TestApplyIsConditional(t *testing.T) {
 		if _, err := w.apply("cp1", true, revision(0), firewall...); err != nil {
 			t.Error(err)
 		}
-		if _, err := w.apply("cp1", true, revision(0), "v1.37.0", "v1.37.1"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "revision 0 of the spec was expected, the cluster has 1") {
+		if _, err := w.apply("cp1", true, revision(0), "v1.37.0", "v1.37.1"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "expected spec revision 0, but the cluster is on revision 1") {
 			t.Errorf("somebody else was faster: %v", err)
 		}
 		pass(30 * time.Second)
@@ -365,7 +365,7 @@ func TestLagIsExplained(t *testing.T) {
 		w.mu.Unlock()
 		pass(time.Minute)
 		for _, s := range w.named("cp1").server().Servers(t.Context()) {
-			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "this server cannot use revision 4 of the spec: ") {
+			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "cannot use spec revision 4 on this server: ") {
 				t.Errorf("%+v", s.Spec)
 			}
 		}

@@ -91,7 +91,7 @@ func TestTwin(t *testing.T) {
 			t.Error("kubeadm init ran although a copy of this disk is in sight")
 		}
 		status := cp1.agent().session.Board.Read()
-		if !strings.Contains(status.Waiting, "also answers at 10.0.0.99: two servers run from copies of one disk") {
+		if !strings.Contains(status.Waiting, "is also running at 10.0.0.99: two servers booted from copies of the same disk") {
 			t.Errorf("phase %s waits for %q, problem %q", status.Phase, status.Waiting, status.Problem)
 		}
 	})
@@ -387,7 +387,7 @@ func TestVoteThatCannotBeWrittenIsNotAnswered(t *testing.T) {
 		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseForming {
 			t.Errorf("3 votes decide, and cp1 could not write its own: %s", d.Phase)
 		}
-		if st := cp1.server().Status(t.Context()); st.Problem != "the fence cannot write its state, so it does not vote: the disk is full" {
+		if st := cp1.server().Status(t.Context()); st.Problem != "cannot write the fence state, so this server is not voting: the disk is full" {
 			t.Errorf("problem %q", st.Problem)
 		}
 		w.mu.Lock()

@@ -29,7 +29,7 @@ func TestReplacesItself(t *testing.T) {
 		off := time.Now()
 		w.reborn(name)
 		w.boot(name)
-		w.awaitProblem(name, "gets that place automatically once the previous instance")
+		w.awaitProblem(name, "will be replaced automatically once it has been unreachable")
 		time.Sleep(door.ReplaceAfter - time.Since(off) - 10*time.Second) // virtual
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("%q left before its time", got)
@@ -61,7 +61,7 @@ func TestReplacesItselfLater(t *testing.T) {
 		w.reborn("cp2")
 		w.boot("cp2")
 		time.Sleep(door.ReplaceAfter) // virtual
-		w.awaitProblem("cp2", "all other members of etcd are healthy; not yet: cp3")
+		w.awaitProblem("cp2", "all other etcd members are healthy; waiting for cp3")
 		time.Sleep(10 * time.Minute) // virtual
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("%q left while cp3 is off", got)

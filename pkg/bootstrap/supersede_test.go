@@ -64,7 +64,7 @@ func TestSupersede(t *testing.T) {
 			if inits, _ := w.ledger(); len(inits) != 0 || cp2.agent().session.Fence.Decree().Epoch != 0 {
 				t.Fatal("a dry run was carried out")
 			}
-			if told, err = cp2.server().Supersede(t.Context(), true, order, ""); err != nil || !strings.HasPrefix(told[len(told)-1], "The vote has started; ") {
+			if told, err = cp2.server().Supersede(t.Context(), true, order, ""); err != nil || !strings.HasPrefix(told[len(told)-1], "The vote has started. ") {
 				t.Fatalf("%q, %v", told, err)
 			}
 			var rest []string
@@ -95,7 +95,7 @@ func (w *world) oldLeaderComesBack(t *testing.T) {
 	w.boot("cp1")
 	pass(10 * time.Minute)
 	st := old.agent().session.Board.Read()
-	if st.Phase != member.Stopped || !old.down.Load() || !old.directoryDown.Load() || !strings.Contains(st.Problem, "which was superseded by an operator's order: cp2 leads epoch 1") {
+	if st.Phase != member.Stopped || !old.down.Load() || !old.directoryDown.Load() || !strings.Contains(st.Problem, "which was superseded by an operator: cp2 is the leader of epoch 1") {
 		t.Errorf("the old leader is in phase %s, stopped its units: %v, says %q", st.Phase, old.down.Load(), st.Problem)
 	}
 	inits, _ := w.ledger()
@@ -130,9 +130,9 @@ func TestSupersededWithoutANode(t *testing.T) {
 		// light when they can decide without it.
 		pass(time.Hour)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: cp1.state.Hardware.HW}
-		w.says("cp2", member.Deciding, "cp1 leads epoch 0, has not decided GO and does not answer; power it on, or wait: after 10m0s without it the others elect another leader, "+
-			"if there are enough of them: 3 of 3 votes needed, 2 here, missing: cp1 (here: cp2, cp3); ")
-		w.says("cp2", member.Deciding, "; if they never come: bootstrap quorum --majority lets 2 decide")
+		w.says("cp2", member.Deciding, "cp1 is the leader of epoch 0, but does not have GO and is not responding; power it on, or wait 10m0s for the other servers to elect a new leader, "+
+			"which requires a quorum: 3 of 3 votes needed, 2 present, missing: cp1 (present: cp2, cp3); ")
+		w.says("cp2", member.Deciding, "; if they are permanently unavailable, run bootstrap quorum --majority to lower the quorum to 2")
 		if _, err := cp2.server().Supersede(t.Context(), true, order, ""); err == nil {
 			t.Error("the others do not know of GO, and it was superseded")
 		}
@@ -141,7 +141,7 @@ func TestSupersededWithoutANode(t *testing.T) {
 		}
 		pass(20 * time.Minute)
 		for _, name := range []string{"cp2", "cp3"} {
-			w.says(name, member.Enrolling, "a certificate of the agent CA from cp1: cp1 was elected to create the first control plane and does not answer; ")
+			w.says(name, member.Enrolling, "an agent certificate from cp1: cp1 was elected to create the first control plane and is not responding; ")
 			w.says(name, member.Enrolling, ": bootstrap supersede --epoch 0 --confirm-dead "+order.Dead)
 		}
 		if _, err := cp2.server().Supersede(t.Context(), true, order, ""); err != nil {
@@ -168,8 +168,8 @@ func TestSupersedeSealed(t *testing.T) {
 		pass(time.Minute)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: w.named("cp1").state.Hardware.HW}
 		for lost, want := range map[string]string{
-			"":     "epoch 0 is sealed: its cluster exists",
-			"none": "the nodes to be reset are w1,w2, --lose-cluster names none",
+			"":     "epoch 0 is sealed and its cluster exists",
+			"none": "--lose-cluster must list exactly the nodes to be reset: expected w1,w2, got none",
 		} {
 			if _, err := cp2.server().Supersede(t.Context(), true, order, lost); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q: %v", lost, err)
@@ -199,7 +199,7 @@ func TestActsBeforeTheFence(t *testing.T) {
 // it and is nobody to the others, at every boot, until a reset.
 func TestBuriedTakesNoPart(t *testing.T) {
 	inWorld(t, 3, 1, func(t *testing.T, w *world) {
-		const why = "this disk carries the node of hardware 1"
+		const why = "this disk contains a node from hardware 1"
 		clone := w.named("w1")
 		clone.buried = why
 		for _, s := range w.servers {

@@ -153,14 +153,14 @@ func TestRemoveMember(t *testing.T) {
 			return strings.Join(told, "\n"), err
 		}
 		rows := func() int { cps, workers := w.roles(); return cps + workers }
-		if _, err := remove(true, victim); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), victim+" is still a voting member of etcd") || !strings.Contains(err.Error(), "etcdctl") {
+		if _, err := remove(true, victim); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), victim+" is still a voting etcd member") || !strings.Contains(err.Error(), "etcdctl") {
 			t.Errorf("its etcd votes: %v", err)
 		}
 		w.mu.Lock()
 		w.named(victim).promoted = false
 		w.mu.Unlock()
 		told, err := remove(false, victim)
-		for _, part := range []string{"a control-plane, loses", "of the directory, a voter, is removed", "kubectl delete node " + victim, "DANGER: the directory is left with 2 voters", "DANGER: its disk still has the keys", "DANGER: this instance can never come back"} {
+		for _, part := range []string{"a control-plane, will be removed from the directory", "directory replica (voter) will be removed", "kubectl delete node " + victim, "DANGER: the number of directory voters will drop to 2", "DANGER: its disk still contains all CA keys", "DANGER: this instance can never rejoin"} {
 			if !strings.Contains(told, part) {
 				t.Errorf("the plan lacks %q: %s", part, told)
 			}
@@ -172,7 +172,7 @@ func TestRemoveMember(t *testing.T) {
 			t.Errorf("removed: %v, %d rows", err, rows())
 		}
 		told, err = remove(true, "w1")
-		if err != nil || rows() != 2 || strings.Contains(told, "keys of all CAs") || strings.Contains(told, "voter") {
+		if err != nil || rows() != 2 || strings.Contains(told, "CA keys") || strings.Contains(told, "voter") {
 			t.Errorf("a worker: %v, %d rows, %s", err, rows(), told)
 		}
 		if _, err := remove(true, "w7"); !errors.Is(err, agent.ErrRefused) {

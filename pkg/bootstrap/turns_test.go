@@ -51,7 +51,7 @@ func TestNoStepTakesEtcdsQuorum(t *testing.T) {
 					t.Fatal(err)
 				}
 				c.order(w)
-				w.says(2*time.Minute, "cp1", "etcd would lose its quorum without this server: it needs 2 of its 2 voters, and 1 others are healthy")
+				w.says(2*time.Minute, "cp1", "etcd would lose quorum without this server: it needs 2 of its 2 voters (other healthy voters: 1)")
 				w.never(c.step)
 			})
 		})
@@ -86,7 +86,7 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 			pass(time.Second)
 			_, err = k.Approach(t.Context(), slow, turn, claimed)
 		}
-		if err == nil || !strings.Contains(err.Error(), "the window opens at 2000-01-02") {
+		if err == nil || !strings.Contains(err.Error(), "the maintenance window opens at 2000-01-02") {
 			t.Errorf("after the window closed: %v", err)
 		}
 		w.never("reboot")
@@ -123,7 +123,7 @@ func TestLedgerRemembersAServerThatDiedInItsTurn(t *testing.T) {
 		w.does(planesUpgraded + ", upgrade w1")
 		w.powerOff("w1")
 		w.save(cluster.Upkeep{MaxUnavailable: "1"}) // restarts all agents
-		w.says(15*time.Minute, "w2", "w1 had the turn, and has not answered for 1")
+		w.says(15*time.Minute, "w2", "w1 holds the upkeep turn but has been unreachable for 1")
 		w.boot("w1")
 		w.does(allUpgraded)
 		pass(4 * time.Minute)
@@ -156,7 +156,7 @@ func TestAgentUpgradePassesTheSameGate(t *testing.T) {
 		done(3*time.Minute, "")
 		w.turns.overlay.Delete("w4")
 		done(6*time.Minute, "w2 w3 w4")
-		if said := w.named("cp1").agent().session.Board.Read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
+		if said := w.named("cp1").agent().session.Board.Read().Agent.Detail; !strings.Contains(said, "etcd would lose quorum") {
 			t.Errorf("cp1 says %q", said)
 		}
 		w.boot("cp3")
@@ -239,7 +239,7 @@ func TestUpkeepLeavesAScaleDownAlone(t *testing.T) {
 		w.order("v1.37.1")
 		w.says(6*time.Minute, "w1", "cordoned: true")
 		// On a worker nothing else writes this.
-		w.named("w1").agent().session.Board.Update(func(s *member.Status) { s.Spared = "it is surplus" })
-		w.says(time.Minute, "w1", "upgrade waiting: it is leaving the cluster; cordoned: true")
+		w.named("w1").agent().session.Board.Update(func(s *member.Status) { s.Spared = "this control plane is surplus" })
+		w.says(time.Minute, "w1", "upgrade waiting: this server is leaving the cluster; cordoned: true")
 	})
 }

@@ -102,7 +102,7 @@ func (f fakeUpkeep) GoOn(ctx context.Context, _ plan.Node) error {
 	}
 	lost := false
 	if f.do("", func(*upkept) { lost = f.s.world.named("cp2").upkept.etcdLost }); lost {
-		return errors.New("the etcd of cp2 does not vote")
+		return errors.New("the etcd member on cp2 is unhealthy or not a voting member")
 	}
 	if u := f.get(); u.bad == u.last.To {
 		return f.do("", func(u *upkept) { u.last.Stage, u.last.Why = plan.UpgradeReturned, "the kubelet ends" })

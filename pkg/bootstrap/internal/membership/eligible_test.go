@@ -184,7 +184,7 @@ func TestWhyNotEligible(t *testing.T) {
 	}{
 		"no tags":     {cluster.Eligible{Tag: "rack1"}, bare, "spec.servers.eligible selects servers with the tag rack1, or rack1=control-plane, but this server has no tags"},
 		"unknown tag": {cluster.Eligible{Tag: "rack"}, d, "spec.servers.eligible selects servers with the tag rack, or rack=control-plane, but this server's tags are rack1, muster-role=control-plane"},
-		"pattern":     {cluster.Eligible{Hostname: "cp-*"}, bare, "spec.servers.eligible selects hostnames like cp-*, but this server's hostname is w-1"},
+		"pattern":     {cluster.Eligible{Hostname: "cp-*"}, bare, "spec.servers.eligible selects hostnames matching cp-*, but this server's hostname is w-1"},
 		"list":        {cluster.Eligible{List: []string{"cp-1.example.net", "cp-2"}}, bare, "spec.servers.eligible selects cp-1.example.net, cp-2, but this server's hostname is w-1"},
 		"none":        {cluster.Eligible{None: true}, d, "spec.servers.eligible selects no server, because this server has worker user-data"},
 	} {

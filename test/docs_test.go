@@ -56,7 +56,7 @@ func TestRunbookHasNothingElse(t *testing.T) {
 		}
 		for n, line := range strings.Split(string(data), "\n") {
 			for _, s := range span.FindAllString(line, -1) {
-				s = strings.TrimPrefix(strings.Trim(s, "`"), "waits: ")
+				s = strings.TrimPrefix(strings.Trim(s, "`"), "waiting for ")
 				longest := ""
 				for piece := range strings.SplitSeq(value.ReplaceAllString(s, placeholder), placeholder) {
 					if piece = strings.Trim(piece, " ,;:"); len(piece) > len(longest) {
@@ -110,54 +110,118 @@ func corpus(t *testing.T) string {
 	return b.String()
 }
 
-// TestThreatModelNamesTests keeps its claims from outliving the tests that show them.
-func TestThreatModelNamesTests(t *testing.T) {
-	page, err := os.ReadFile("../docs/threat-model.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// TestDocsNameExistingTests keeps claims, above all those in the threat model, from outliving the
+// tests that support them.
+func TestDocsNameExistingTests(t *testing.T) {
 	tests, err := exec.CommandContext(t.Context(), "grep", "-rhoE", "--include=*_test.go", `^func Test\w+\(`, "..").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range regexp.MustCompile(`Test[A-Z]\w+`).FindAllString(string(page), -1) {
-		if !strings.Contains(string(tests), " "+name+"(") {
-			t.Errorf("there is no %s", name)
+	testName := regexp.MustCompile(`\bTest[A-Z]\w+`)
+	for _, path := range allDocuments(t) {
+		for _, name := range testName.FindAllString(content(t, ".", path), -1) {
+			if !strings.Contains(string(tests), " "+name+"(") {
+				t.Errorf("%s: test %s not found", path, name)
+			}
 		}
 	}
 }
 
-// TestStatusInTheGuide holds the tables of the guide to the form that status
-// prints, as its golden files have it.
-func TestStatusInTheGuide(t *testing.T) {
-	header := func(path string) []string {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
+// TestDocsNameExistingPaths checks every source path in a code span of the documents.
+func TestDocsNameExistingPaths(t *testing.T) {
+	checked := 0
+	for _, path := range allDocuments(t) {
+		for _, name := range sourcePaths(content(t, ".", path)) {
+			checked++
+			if found, err := filepath.Glob("../" + name); err != nil || len(found) == 0 {
+				t.Errorf("%s: path %s not found", path, name)
+			}
 		}
-		var out []string
-		for line := range strings.Lines(string(data)) {
+	}
+	if checked == 0 {
+		t.Error("found no source paths in the documents")
+	}
+}
+
+func TestSourcePaths(t *testing.T) {
+	const page = "`pkg/a/b.go`, `go test ./test/c/ -run X`, `cmd/d_*.go`, `test/e/COMMIT`, `./pkg/f/...`, `/usr/pkg/g`, pkg/h\n"
+	want := []string{"pkg/a/b.go", "test/c", "cmd/d_*.go", "test/e/*", "pkg/f"}
+	if diff := cmp.Diff(want, sourcePaths(page)); diff != "" {
+		t.Errorf("paths (-want +got):\n%s", diff)
+	}
+}
+
+var sourcePath = regexp.MustCompile("[` ](?:\\./)?((?:pkg|cmd|test)/[\\w./*-]*)")
+
+// sourcePaths returns the paths in a page's code spans as glob patterns. COMMIT stands for any release.
+func sourcePaths(page string) (patterns []string) {
+	for line := range strings.Lines(page) {
+		for _, span := range inlineCode.FindAllString(line, -1) {
+			for _, m := range sourcePath.FindAllStringSubmatch(span, -1) {
+				patterns = append(patterns, strings.ReplaceAll(strings.TrimRight(m[1], "./"), "COMMIT", "*"))
+			}
+		}
+	}
+	return patterns
+}
+
+// TestBootTableNamesExistingFiles checks the last column of the boot table in docs/architecture.md,
+// whose paths are relative to the agent's packages.
+func TestBootTableNamesExistingFiles(t *testing.T) {
+	section, err := citedSection(os.DirFS("../docs"), "architecture.md#boot-sequence")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := regexp.MustCompile("[|,] `((\\w+/)?\\w+\\.go)`").FindAllStringSubmatch(section, -1)
+	if len(files) == 0 {
+		t.Error("found no files in the boot table")
+	}
+	for _, m := range files {
+		dir := "../pkg/bootstrap"
+		if m[2] != "" {
+			dir += "/internal"
+		}
+		if _, err := os.Stat(filepath.Join(dir, m[1])); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// TestStatusInTheGuide compares the guide's status tables with the golden files: first a cluster
+// that is forming, then a formed cluster.
+func TestStatusInTheGuide(t *testing.T) {
+	headers := func(text string) (out []string) {
+		for line := range strings.Lines(text) {
 			if strings.HasPrefix(line, "NAME ") {
 				out = append(out, strings.Join(strings.Fields(line), " "))
 			}
 		}
 		return out
 	}
-	golden, shown := header("../cmd/bootstrap/testdata/status-ready.golden"), header("../docs/guide.md")
-	if len(golden) != 1 || len(shown) == 0 {
-		t.Fatalf("%d tables in the golden file, %d in the guide", len(golden), len(shown))
+	const goldens = "../cmd/bootstrap/testdata"
+	guide, forming, formed := content(t, "../docs", "guide.md"), content(t, goldens, "status-forming.golden"), content(t, goldens, "status-formed.golden")
+	want := headers(forming + formed)
+	if len(want) != 2 {
+		t.Fatalf("found %d tables in the golden files, want 2", len(want))
 	}
-	for _, line := range shown {
-		if line != golden[0] {
-			t.Errorf("the guide shows %q, status prints %q", line, golden[0])
-		}
+	if diff := cmp.Diff(want, headers(guide)); diff != "" {
+		t.Errorf("table headers (-golden +guide):\n%s", diff)
 	}
+	if !strings.Contains(guide, formed) {
+		t.Errorf("docs/guide.md must show the status of a formed cluster as:\n%s", formed)
+	}
+}
+
+// allDocuments adds the pages without examples to documents.
+func allDocuments(t *testing.T) []string {
+	t.Helper()
+	return append(documents(t), "../CONTRIBUTING.md", "../SECURITY.md")
 }
 
 // TestLinks follows every relative link of the documents, headings included.
 func TestLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	for _, path := range append(documents(t), "../CONTRIBUTING.md", "../SECURITY.md") {
+	for _, path := range allDocuments(t) {
 		data, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -256,5 +320,21 @@ func TestSourceGuideHasTheLayers(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("layers in docs/source.md (-enforced +written):\n%s", diff)
+	}
+}
+
+// TestSourceGuideHasTheFeatures compares the table of the agent's packages in docs/source.md with
+// the order that TestFeaturesImportInOrder enforces.
+func TestSourceGuideHasTheFeatures(t *testing.T) {
+	section, err := citedSection(os.DirFS("../docs"), "source.md#the-agents-packages")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\|").FindAllStringSubmatch(section, -1) {
+		got = append(got, row[1])
+	}
+	if diff := cmp.Diff(features, got); diff != "" {
+		t.Errorf("the agent's packages in docs/source.md (-enforced +written):\n%s", diff)
 	}
 }

@@ -187,6 +187,10 @@ func runCommand(t *testing.T, path, command, bin, dir string) string {
 	if code := cmd.ProcessState.ExitCode(); code != want {
 		t.Errorf("%s: %sends with %d (%v), want %d\n%s", path, command, code, err, want, out)
 	}
+	// Otherwise -update-examples would empty the example when a heading in the output changes.
+	if strings.Contains(command, "| sed -n") && len(out) == 0 {
+		t.Errorf("%s: the filter matches nothing: %s", path, command)
+	}
 	return string(out)
 }
 

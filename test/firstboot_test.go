@@ -15,8 +15,9 @@ var firstBootPains = []struct {
 	tests map[string][]string // by the directory of the package
 }{
 	{"the clock is wrong, and certificates are not valid yet", map[string][]string{
-		"pkg/bootstrap": {"TestClockProblem", "TestClockMajority", "TestWrongClockDoesNotLead", "TestClockSteps"},
-		"pkg/kubeadm":   {"TestValidityDoesNotTrustTheClock"},
+		"pkg/bootstrap/internal/session": {"TestClockProblem", "TestClockMajority"},
+		"pkg/bootstrap":                  {"TestWrongClockDoesNotLead", "TestClockSteps"},
+		"pkg/kubeadm":                    {"TestValidityDoesNotTrustTheClock"},
 	}},
 	{"the hostname is set late, and the node is called localhost", map[string][]string{
 		"pkg/device": {"TestNodeName"},

@@ -55,6 +55,20 @@ func TestStatusOfAFormedCluster(t *testing.T) {
 	compare(t, "testdata/status-problem.golden", statusText(t, list))
 }
 
+func TestStatusShowsTheRunbookEntryOfEachProblem(t *testing.T) {
+	list := healthyCluster()
+	list.Causes = []diagnosis.Cause{
+		{Kind: diagnosis.Silent, Text: "w2 is unreachable.", Code: "silent", Runbook: "docs/runbook.md#silent"},
+		{Kind: diagnosis.Stuck, Text: "cp3 is stuck."}, // from an agent of an earlier release
+		{Kind: diagnosis.DiskFull, Text: "w1: /var is full.", Code: "disk-full", Runbook: "docs/runbook.md#disk-full"},
+	}
+	const above = "PROBLEM: w2 is unreachable.\n  see docs/runbook.md#silent\nNAME "
+	const below = "\nPROBLEM: cp3 is stuck.\nPROBLEM: w1: /var is full.\n  see docs/runbook.md#disk-full\n"
+	if text := statusText(t, list); !strings.HasPrefix(text, above) || !strings.HasSuffix(text, below) {
+		t.Errorf("want %q before the table and %q after it:\n%s", above, below, text)
+	}
+}
+
 func TestStatusFirstLine(t *testing.T) {
 	const healthy = "Cluster is healthy: 5 of 5 servers ready (3 control planes, 2 workers)."
 	const forming = "NAME ADDRESS ROLE STATE SINCE DECREE VOTES"

@@ -69,9 +69,9 @@ func TestApply(t *testing.T) {
 		{"no differences", []string{"--yes"}, bootstrap.Revision{Was: 3, Is: 3, Changes: []change.Change{}}, nil, 0, "No changes from the latest revision (3).\n", ""},
 		{"refused", []string{"--yes"}, refused, nil, cli.Permission, "Changes from spec revision 3:\n" +
 			"Requires a new cluster (userdata init, for a new spec.id), or cannot be changed through the cluster file:\n  spec.servers.expect: 1 -> 3\n      they voted\n", "1 of 1 changes cannot be made"},
-		{"somebody else", []string{"--yes"}, bootstrap.Revision{}, fmt.Errorf("revision 4 by now: %w", agent.ErrRefused), cli.Permission, "", "revision 4 by now"},
+		{"somebody else", []string{"--yes"}, bootstrap.Revision{}, fmt.Errorf("the cluster is now at revision 4: %w", agent.ErrRefused), cli.Permission, "", "the cluster is now at revision 4"},
 		{"no directory", nil, bootstrap.Revision{}, agent.ErrNotReady, cli.Unavailable, "", "not ready"},
-		{"wrong for the agent", nil, bootstrap.Revision{}, fmt.Errorf("%w: x", bootstrap.ErrInvalid), cli.Data, "", "the input is wrong: x"},
+		{"wrong for the agent", nil, bootstrap.Revision{}, fmt.Errorf("%w: x", bootstrap.ErrInvalid), cli.Data, "", "invalid input: x"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var asked applyAct

@@ -143,7 +143,7 @@ func TestBakedArtefactsFromMirrors(t *testing.T) {
 		body, want string
 		code       int
 	}{
-		{"another one", "it is another file", cli.Failed},
+		{"another one", "wrong file", cli.Failed},
 		{"a kubelet", "", 0},
 	} {
 		body = step.body

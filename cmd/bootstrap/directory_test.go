@@ -137,7 +137,7 @@ func TestDirectoryRefuses(t *testing.T) {
 		want   string
 	}{
 		{"a plan alone", func(r *directoryRig) { r.state.GoMarker = false }, cli.Config, "does not hold GO"},
-		{"GO of another", func(r *directoryRig) { r.state.Inst, r.state.GoMarker = strings.Repeat("9", 32), false }, cli.Config, "the agent's certificate of"},
+		{"GO of another", func(r *directoryRig) { r.state.Inst, r.state.GoMarker = strings.Repeat("9", 32), false }, cli.Config, "but the agent certificate belongs to"},
 		{"another cluster", func(r *directoryRig) { r.state.SpecID = strings.Repeat("8", 32) }, cli.Config, "reinstall this server"},
 		{"another epoch", func(r *directoryRig) { r.plan.Epoch = 3 }, cli.Config, "GO is for epoch 0"},
 		{"sealed, and no copy", func(r *directoryRig) {
@@ -173,7 +173,7 @@ func TestDirectoryNeedsItsFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.lay(t)
-	if code, stderr := r.command(t.Context()); code != cli.Unavailable || !strings.Contains(stderr, "when it enrols") {
+	if code, stderr := r.command(t.Context()); code != cli.Unavailable || !strings.Contains(stderr, "during enrolment") {
 		t.Errorf("without a leaf: exit %d, want %d:\n%s", code, cli.Unavailable, stderr)
 	}
 }

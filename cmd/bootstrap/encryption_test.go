@@ -23,12 +23,12 @@ type answer struct {
 }
 
 func TestRotateEncryptionCommand(t *testing.T) {
-	const look = "Secrets are encrypted with the key muster-1-3ba3f5f4."
-	waits := answer{Rotation: bootstrap.Rotation{State: "It is the turn of cp3."}}
-	begins := answer{Rotation: bootstrap.Rotation{Step: encryption.Spread, State: "There is a new key."}}
-	silent := answer{err: fmt.Errorf("the API server of cp1: %w", agent.ErrNotReady)}
+	const look = "Secrets are encrypted with key muster-1-3ba3f5f4."
+	waits := answer{Rotation: bootstrap.Rotation{State: "Waiting for cp3."}}
+	begins := answer{Rotation: bootstrap.Rotation{Step: encryption.Spread, State: "Generated a new key."}}
+	silent := answer{err: fmt.Errorf("the API server on cp1: %w", agent.ErrNotReady)}
 	refused := answer{err: fmt.Errorf("no: %w", agent.ErrRefused)}
-	done := answer{Rotation: bootstrap.Rotation{Step: encryption.Settled, State: "Every Secret is encrypted with the key muster-2-bdb33976.", Done: true}}
+	done := answer{Rotation: bootstrap.Rotation{Step: encryption.Settled, State: "All Secrets are encrypted with key muster-2-bdb33976.", Done: true}}
 	for _, c := range []struct {
 		name           string
 		args           []string
@@ -42,10 +42,10 @@ func TestRotateEncryptionCommand(t *testing.T) {
 			out: "{\n  \"version\": 1,\n  \"state\": \"" + look + "\",\n  \"done\": false\n}\n"},
 		{name: "done", args: []string{"--yes"}, answers: []answer{waits, waits, begins, silent, silent, waits, done},
 			acts: "false/false true/true true/true true/true true/false true/false true/false true/false",
-			out:  done.State + "\n", talk: "It is the turn of cp3.\nThere is a new key.\nthe API server of cp1: not ready\nIt is the turn of cp3.\n"},
-		{name: "one is off", args: []string{"--yes"}, answers: []answer{silent}, acts: "false/false true/true", code: cli.Unavailable, err: "the API server of cp1: not ready"},
-		{name: "refused on the way", args: []string{"--yes"}, answers: []answer{begins, refused}, acts: "false/false true/true true/false", code: cli.Permission, talk: "There is a new key.\n", err: "no: refused"},
-		{name: "it stands still", args: []string{"--yes"}, answers: []answer{begins, silent}, code: cli.Unavailable, talk: "There is a new key.\nthe API server of cp1: not ready\n", err: "no progress for 5m0s: the API server of cp1"},
+			out:  done.State + "\n", talk: "Waiting for cp3.\nGenerated a new key.\nthe API server on cp1: not ready\nWaiting for cp3.\n"},
+		{name: "one is off", args: []string{"--yes"}, answers: []answer{silent}, acts: "false/false true/true", code: cli.Unavailable, err: "the API server on cp1: not ready"},
+		{name: "refused on the way", args: []string{"--yes"}, answers: []answer{begins, refused}, acts: "false/false true/true true/false", code: cli.Permission, talk: "Generated a new key.\n", err: "no: refused"},
+		{name: "it stands still", args: []string{"--yes"}, answers: []answer{begins, silent}, code: cli.Unavailable, talk: "Generated a new key.\nthe API server on cp1: not ready\n", err: "no progress for 5m0s: the API server on cp1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var acts []string

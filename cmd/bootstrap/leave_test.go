@@ -36,7 +36,7 @@ func (a *leavingAgent) at(t *testing.T) (socket string) {
 			return nil, a.refused
 		}
 		if act.Order != bootstrap.OrderDrain {
-			return []string{"cp2 leaves the cluster."}, nil
+			return []string{"cp2 will leave the cluster."}, nil
 		}
 		left := a.pods
 		if len(a.pods) > 0 && !a.held {
@@ -62,7 +62,7 @@ func (a *leavingAgent) at(t *testing.T) (socket string) {
 }
 
 func TestLeaveCommand(t *testing.T) {
-	const plan, done, nothing = "cp2 leaves the cluster.\n", "This server has left the cluster and will not rejoin. To add it back as a new server, run bootstrap reset --yes and reboot.\n", "Dry run: nothing was changed. Add --yes to proceed.\n"
+	const plan, done, nothing = "cp2 will leave the cluster.\n", "This server has left the cluster and will not rejoin. To add it back as a new server, run bootstrap reset --yes and reboot.\n", "Dry run: nothing was changed. Add --yes to proceed.\n"
 	for _, c := range []struct {
 		name           string
 		agent          leavingAgent
@@ -73,7 +73,7 @@ func TestLeaveCommand(t *testing.T) {
 	}{
 		{name: "only a look", orders: []string{"leave false"}, out: plan + nothing},
 		{name: "as JSON", change: func(l *leave) { l.JSON = true }, orders: []string{"leave false"},
-			out: "{\n  \"version\": 1,\n  \"sentences\": [\n    \"cp2 leaves the cluster.\"\n  ],\n  \"done\": false\n}\n"},
+			out: "{\n  \"version\": 1,\n  \"sentences\": [\n    \"cp2 will leave the cluster.\"\n  ],\n  \"done\": false\n}\n"},
 		{name: "done", agent: leavingAgent{pods: []string{"default/web: ends"}}, yes: true,
 			orders: []string{"leave false", "drain true", "drain true", "leave true"}, out: plan + done,
 			talk: "draining the node; remaining pods:\n  default/web: ends\nwaiting for kubeadm reset: it takes its time\n"},

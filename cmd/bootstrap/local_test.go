@@ -73,7 +73,7 @@ func TestActFails(t *testing.T) {
 		}
 	}
 	socket := actAt(t, new(int), nil)
-	if err := runAct(t.Context(), io.Discard, socket, "other", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "another version") {
+	if err := runAct(t.Context(), io.Discard, socket, "other", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "different versions") {
 		t.Errorf("an act that the agent does not know: %v", err)
 	}
 	if err := runAct(t.Context(), io.Discard, socket+"x", "test", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "systemctl status muster") {

@@ -21,8 +21,8 @@ func TestMemberCommands(t *testing.T) {
 		{"approve cp4", cli.Usage, `invalid argument "cp4": must be a fingerprint`},
 		{"remove", cli.Usage, "specify the name of the member to remove"},
 		{"remove a b", cli.Usage, "unexpected argument"},
-		{"approve " + hw, cli.Unavailable, "the directory of this server does not answer"},
-		{"remove --yes cp3", cli.Unavailable, "the directory of this server does not answer"},
+		{"approve " + hw, cli.Unavailable, "the directory on this server is unavailable"},
+		{"remove --yes cp3", cli.Unavailable, "the directory on this server is unavailable"},
 		{"approve --ca sha256:" + id("0") + id("1"), cli.Unavailable, "fence is still starting"},
 	} {
 		socket := agentAt(t, localHandler(quiet.Server(t)).ServeHTTP)

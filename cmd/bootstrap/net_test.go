@@ -138,7 +138,7 @@ func TestNetStatusAndPlan(t *testing.T) {
 table inet muster                            no       no
 pending change: remove 198.51.100.92/32 on lo
 firewall: off: this server has no public address
-API server: the cluster CA is not there yet: stat /etc/kubernetes/pki/ca.crt: no such file or directory
+API server: the cluster CA does not exist yet: stat /etc/kubernetes/pki/ca.crt: no such file or directory
 `, "--speaker", nobody)
 	mustDo(t, ours.RemoveAddress(t.Context(), netip.MustParsePrefix("198.51.100.92/32")))
 	expect("all is right", "plan", "no changes: the network matches the desired state\n")
@@ -206,11 +206,11 @@ func TestNetReset(t *testing.T) {
 		}
 		return nil
 	}}}
-	const said = `stop muster-announce.service, which withdraws what it announces
+	const said = `stop muster-announce.service, which withdraws its BGP routes
 remove 198.51.100.92/32 on lo
 remove route to 169.254.255.1 via 10.99.14.8 src 10.99.14.9
 remove route to 169.254.255.2 via 10.99.14.8 src 10.99.14.9
-remove the firewall, the table inet muster of nftables
+remove the firewall (nftables table inet muster)
 `
 	for _, tc := range []struct {
 		name   string
@@ -290,7 +290,7 @@ func TestNetRoutes(t *testing.T) {
 	mustDo(t, netlink.AddrDel(up, private))
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := machine.LayRoutes(ended, state, order.Routes, quietLog(t.Output())); err == nil || !strings.Contains(err.Error(), "the source 10.99.14.9 is on no interface") && !errors.Is(err, context.Canceled) {
+	if err := machine.LayRoutes(ended, state, order.Routes, quietLog(t.Output())); err == nil || !strings.Contains(err.Error(), "source address 10.99.14.9 is not assigned to any interface") && !errors.Is(err, context.Canceled) {
 		t.Errorf("without the private address: %v", err)
 	}
 	if code, _, stderr := bootstrapRun(t, "net", "routes", "--device", filepath.Join(t.TempDir(), "none")); code != cli.Unavailable || !strings.Contains(stderr, "cannot read the stored metadata") {

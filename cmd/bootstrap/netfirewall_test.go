@@ -67,7 +67,7 @@ func TestNetFirewall(t *testing.T) {
 			t.Errorf("%s: %v", step, err)
 		}
 	}
-	const ours = " the firewall, the table inet muster of nftables"
+	const ours = " the firewall (nftables table inet muster)"
 	expect("no table", "add"+ours, "yes      no")
 	keep(t, file, order)
 	expect("as the agent wrote it", "", "yes      yes")

@@ -24,8 +24,8 @@ func searched() peerList {
 	return peerList{Version: peersVersion, Time: now, Discovery: member.Discovery{
 		Ways: []member.Way{
 			{Name: "static", Tried: ago(42 * time.Second), Found: 2},
-			{Name: "dns k8s.example.net", Tried: ago(3 * time.Second), Problem: "k8s.example.net does not exist, according to the resolver 10.0.0.53:53: create the record, or correct spec.discovery"},
-			{Name: "packetAPI 93125c2a", Resting: "the first of the visible servers, instance " + id("1") + ", asks for all of them"},
+			{Name: "dns k8s.example.net", Tried: ago(3 * time.Second), Problem: "k8s.example.net does not exist according to resolver 10.0.0.53:53: create the record, or correct spec.discovery"},
+			{Name: "packetAPI 93125c2a", Resting: "instance " + id("1") + " is querying on behalf of all reachable servers"},
 			{Name: "subnet private"},
 		},
 		Found: []member.Found{
@@ -68,9 +68,9 @@ func TestPeersUnavailable(t *testing.T) {
 	early := agentAt(t, func(w http.ResponseWriter, r *http.Request) { localHandler(quiet.Server(t)).ServeHTTP(w, r) })
 	other := agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":2}`) })
 	for name, tt := range map[string]struct{ socket, want string }{
-		"early":           {early, "this server does not look for others yet: it is in phase"},
+		"early":           {early, "discovery has not started yet: this server is in phase"},
 		"another version": {other, "returned peers version 2, but this binary expects version 1; run systemctl restart muster"},
-		"an old agent":    {agentAt(t, http.NotFound), "answers 404 Not Found, expected 200 OK"},
+		"an old agent":    {agentAt(t, http.NotFound), "returned 404 Not Found, expected 200 OK"},
 	} {
 		code, stdout, stderr := bootstrapRun(t, "peers", "--socket", tt.socket)
 		if code != cli.Unavailable || stdout != "" || !strings.Contains(stderr, tt.want) {

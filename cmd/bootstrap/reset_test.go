@@ -124,14 +124,14 @@ func TestReset(t *testing.T) {
 	}
 	before := filesBelow(t, root)
 	_, err := run(true, false)
-	if err == nil || cli.CodeOf(err) != cli.Permission || !strings.Contains(err.Error(), "worker of the formed cluster") {
+	if err == nil || cli.CodeOf(err) != cli.Permission || !strings.Contains(err.Error(), "worker node in the cluster") {
 		t.Fatalf("a healthy worker: %v, expected a refusal with exit code 77", err)
 	}
 	said, err := run(false, true)
 	mustDo(t, err)
 	want := `stop muster.service
 stop kubelet.service
-run kubeadm reset, which stops the pods and, if its API server answers, removes this server's etcd member
+run kubeadm reset, which stops the pods and, if the API server is reachable, removes this server's etcd member
 empty /etc/kubernetes
 empty /var/lib/kubelet
 empty /var/lib/etcd
@@ -141,8 +141,8 @@ remove /var/lib/muster/directory
 remove /var/lib/muster/device.json
 remove /run/muster/announce.json
 remove /var/lib/muster/directory-e0-g0.made
-remove /var/lib/muster/elect, this server's vote and instance
-DANGER: its pods are killed without warning, and its node stays in Kubernetes until somebody deletes it.
+remove /var/lib/muster/elect (this server's vote and instance ID)
+DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.
 Dry run: nothing was changed. Add --yes to proceed.
 `
 	if diff := cmp.Diff(want, said); diff != "" {

@@ -174,7 +174,7 @@ func TestRotateCommandLine(t *testing.T) {
 	}{
 		{nil, cli.Usage, "must be accept, use, forget, encryption"},
 		{[]string{"accept", "-o", "json"}, cli.Usage, "-o json is only supported by rotate encryption"},
-		{[]string{"begin"}, cli.Usage, `got "begin"`},
+		{[]string{"begin"}, cli.Usage, `invalid argument "begin"`},
 		{[]string{"accept", "use"}, cli.Usage, "unexpected argument"},
 		{[]string{"accept", "--config", "missing"}, cli.Config, "cannot read the cluster file"},
 		{[]string{"accept", "--config", config, "--secret", bad}, cli.Data, "the secret is not valid base64"},

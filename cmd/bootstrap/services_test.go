@@ -49,9 +49,9 @@ func TestServicesLine(t *testing.T) {
 	s := server(stale)
 	s.Network.Services.LostSince = s.Time.Add(-3 * time.Minute)
 	s.Network.OldSpeaker = true
-	s = assigns(s, member.AssigningStatus{Problem: "the API server answered 500", Since: s.Time.Add(-2 * time.Minute)})
+	s = assigns(s, member.AssigningStatus{Problem: "the API server returned 500", Since: s.Time.Add(-2 * time.Minute)})
 	writeRemarks(&out, s)
-	for _, want := range []string{"w1: the Kubernetes API has been unreachable for 3m0s", "refused", "w1: the BGP speaker is older than the agent", "w1: Service address assignment has been failing for 2m0s: the API server answered 500"} {
+	for _, want := range []string{"w1: the Kubernetes API has been unreachable for 3m0s", "refused", "w1: the BGP speaker is older than the agent", "w1: Service address assignment has been failing for 2m0s: the API server returned 500"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the remarks lack %q:\n%s", want, out.String())
 		}

@@ -65,7 +65,7 @@ func situations() map[string][]member.Status {
 	forming := decreed("forming")
 	forming.Votes = 3
 	cp1 := serverStatus("cp1", "10.99.14.9", "", member.RollCall, 42*time.Second, forming)
-	cp1.Waiting = "a leader to be elected: 3 of 4 required votes are present (cp1, cp2, w1); power on the 2 missing servers"
+	cp1.Waiting = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp1, cp2, w1)"
 	early := member.Status{Member: member.Member{Phase: member.Metadata}, Problem: "metadata: GET http://192.0.2.1/metadata: 500 Internal Server Error"}
 
 	leader := serverStatus("cp1", "10.99.14.9", member.ControlPlane, member.Ready, time.Minute+3500*time.Millisecond, decreed("sealed"))
@@ -73,40 +73,40 @@ func situations() map[string][]member.Status {
 		ElasticIPs: []netip.Prefix{netip.MustParsePrefix("147.75.194.92/32"), netip.MustParsePrefix("2604:1380:1::a/128")},
 		Peers: []member.PeerStatus{
 			{Address: netip.MustParseAddr("169.254.255.1"), State: "established"},
-			{Address: netip.MustParseAddr("169.254.255.2"), State: "active", Since: leader.Time.Add(-42 * time.Second), Reason: "the router refuses the session: bad MD5 password"},
+			{Address: netip.MustParseAddr("169.254.255.2"), State: "active", Since: leader.Time.Add(-42 * time.Second), Reason: "the router rejects the session: bad MD5 password"},
 			{Address: netip.MustParseAddr("169.254.255.3"), State: "idle"},
 		},
 	}
 	joiner := serverStatus("cp2", "10.99.14.11", member.ControlPlane, member.Waiting, 0, decreed("sealed"))
-	joiner.Waiting = "the turn to join: control planes join one at a time"
-	joiner.Problem = "it is the turn of cp3: not ready\n10.99.14.13: connection refused"
+	joiner.Waiting = "the join turn (control planes join one at a time)"
+	joiner.Problem = "the join turn is held by cp3: not ready\n10.99.14.13: connection refused"
 	off := member.Status{Member: member.Member{Inst: id("c"), HW: id("d"), Name: "w1", Address: netip.MustParseAddr("10.99.14.15"), Role: member.Worker, Phase: member.Joining},
-		Problem: "not in sight; it was last in phase joining: is it powered on, and does its network reach 10.99.14.9?"}
+		Problem: "unreachable; last seen in phase joining: check that it is powered on and can reach 10.99.14.9"}
 
 	later := decreed("sealed")
 	later.Epoch = 1
 	ready := serverStatus("cp-1.ams1.example.net", "fd00:99:14::9", member.ControlPlane, member.Ready, 49*time.Hour, later)
 	ready.Network.ElasticIPs = leader.Network.ElasticIPs[:1]
 	ready.Network.Firewall = member.FirewallStatus{State: member.FirewallOn}
-	ready.Certificates = member.CertificateStatus{End: ready.Time.AddDate(0, 3, 0), File: "/etc/kubernetes/pki/apiserver.crt", Detail: "they are renewed in turns; this server waits for cp2 to be Ready"}
+	ready.Certificates = member.CertificateStatus{End: ready.Time.AddDate(0, 3, 0), File: "/etc/kubernetes/pki/apiserver.crt", Detail: "certificates will be renewed on one control plane at a time; waiting for cp2 to be Ready"}
 	worker := serverStatus("w1", "10.99.14.15", member.Worker, member.Ready, 90*time.Minute, later)
 	worker.Network.Firewall = member.FirewallStatus{State: member.FirewallFailed, Reason: "nft is not installed"}
 
 	full := member.Status{Member: member.Member{Phase: member.Identity}, Waiting: "this server's identity",
-		Problem: "settling this server's identity: /var/lib/muster/elect cannot hold votes, so this server does not vote: write /var/lib/muster/elect/probe: " +
-			"no space left on device; free 1024 KiB (df -h, df -i): it then continues automatically"}
+		Problem: "determining this server's identity: cannot store votes in /var/lib/muster/elect, so this server cannot vote: write /var/lib/muster/elect/probe: " +
+			"no space left on device; free up 1024 KiB (see df -h, df -i) and the agent will continue automatically"}
 	clone := serverStatus("cp2", "10.99.14.11", "", member.RollCall, time.Second, forming)
 	clone.Waiting = cp1.Waiting
-	clone.Problem = "the state on this disk was made on hardware " + id("d") + ", this is " + id("b") + ": a cloned or moved disk, or spec.identity.source was changed; " +
-		"this server takes part as a new instance"
+	clone.Problem = "the state on this disk was created on hardware " + id("d") + ", but this server is " + id("b") + ": the disk was cloned or moved, or spec.identity.source was changed; " +
+		"this server continues as a new instance"
 	spared := serverStatus("cp3", "10.99.14.13", member.ControlPlane, member.Ready, time.Hour, later)
 	spared.Cordoned = true
-	spared.Spared = "revision 4 of the spec has controlPlanes: 1, and this one is more; its pods go first: shop/web-0: the disruption budget web needs 2 healthy pods and has 2 currently"
+	spared.Spared = "spec revision 4 sets controlPlanes: 1, so this control plane is surplus; draining the node: shop/web-0: the disruption budget web needs 2 healthy pods and has 2 currently"
 	open, closing := serverStatus("cp1", "10.99.14.9", member.ControlPlane, member.Ready, time.Hour, later), leader
 	open.Door = &member.DoorStatus{By: "secret"}
 	closing.Network, closing.Door = member.NetworkStatus{}, &member.DoorStatus{
-		By: "known", Keys: member.KeyState{Serial: 1, Closed: true, Revision: 2, Step: member.KeysAccept}, FoundingUntil: leader.Time.Add(time.Hour), Waiting: "w1, which asks for keys once a minute",
-		Knocks: []member.Knock{{Name: "w7", HW: id("7"), Address: netip.MustParseAddr("10.99.14.77"), Fingerprint: member.Fingerprint("key"), Since: leader.Since, Why: "its invitation is used up, by 5 of 5 servers"}},
+		By: "known", Keys: member.KeyState{Serial: 1, Closed: true, Revision: 2, Step: member.KeysAccept}, FoundingUntil: leader.Time.Add(time.Hour), Waiting: "w1, which polls for keys once a minute",
+		Knocks: []member.Knock{{Name: "w7", HW: id("7"), Address: netip.MustParseAddr("10.99.14.77"), Fingerprint: member.Fingerprint("key"), Since: leader.Since, Why: "the invitation has reached its limit (5 of 5 servers)"}},
 		Admissions: []member.Admission{
 			{Fingerprint: member.Fingerprint("approved"), By: member.ByApproval, Until: leader.Time.Add(48 * time.Hour)},
 			{Fingerprint: member.Fingerprint("invited"), By: member.ByInvitation, Inst: id("8"), HW: id("8"), Of: "0011223344556677", Worker: true, Until: leader.Time.Add(time.Hour), Inviter: "key"},
@@ -209,9 +209,9 @@ func TestStatusUnavailable(t *testing.T) {
 		"killed": {left, "connection refused (systemctl status muster"},
 		"another version": {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":2}`) }),
 			"returned status version 2, but this binary expects version 1; run systemctl restart muster"},
-		"an old agent":     {agentAt(t, http.NotFound), "answers 404 Not Found, expected 200 OK"},
-		"cut off":          {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":1,`) }), "to /v1/servers: unexpected EOF"},
-		"no JSON at all":   {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }), "reading the answer of"},
+		"an old agent":     {agentAt(t, http.NotFound), "returned 404 Not Found, expected 200 OK"},
+		"cut off":          {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"version":1,`) }), "for /v1/servers: unexpected EOF"},
+		"no JSON at all":   {agentAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "hello") }), "reading the response from"},
 		"hangs up at once": {agentAt(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), "the agent is not responding"},
 	} {
 		code, stdout, stderr := bootstrapRun(t, "status", "--socket", tt.socket)
@@ -257,7 +257,7 @@ func TestTableAfterRestore(t *testing.T) {
 	var out strings.Builder
 	err := writeStatus(&out, serverList{Servers: []member.Status{
 		{Member: member.Member{Name: "cp2", Phase: member.Ready}, SilentSince: time.Unix(1, 0)},
-		{Member: member.Member{Name: "cp3"}, Etcd: "it is a learner", Assigning: &member.AssigningStatus{Problem: "refused"}},
+		{Member: member.Member{Name: "cp3"}, Etcd: "this member was added as a learner", Assigning: &member.AssigningStatus{Problem: "refused"}},
 	}}, false)
 	for word, want := range map[string]bool{"silent": true, "ready": false, "learner": true, "refused": false} {
 		if err != nil || strings.Contains(out.String(), word) != want {

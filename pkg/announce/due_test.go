@@ -98,7 +98,7 @@ func TestPodGate(t *testing.T) {
 		{"silence is borne", append([]answer{ready}, slices.Repeat([]answer{silent}, 29)...), ""},
 		{"for thirty seconds", append([]answer{ready}, slices.Repeat([]answer{silent}, 30)...), "kube-proxy health port 31999 is not responding: connection refused"},
 		{"silence from the start", []answer{silent}, "is not responding"},
-		{"something else", []answer{{status: http.StatusNotFound}}, "health port 31999 answers 404, expected 200 or 503"},
+		{"something else", []answer{{status: http.StatusNotFound}}, "health port 31999 returned 404, expected 200 or 503"},
 	} {
 		var g podGate
 		now := time.Date(2026, 12, 22, 0, 0, 0, 0, time.UTC)

@@ -161,7 +161,7 @@ func TestReason(t *testing.T) {
 		{"counters of others", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{missing: 2, wrong: 2}}, "is not configured for this server"},
 		{"their AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 2, subcode: 2}, as: 65000}, "the AS number of 169.254.255.1 is not 65530"},
 		{"our AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 2, subcode: 2}, as: 65000, dialErr: "notification-received"}, "an AS number other than 65000"},
-		{"our AS, most likely", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true}, as: 65000, dialErr: "read-failed"}, "AS mismatch suspected: 169.254.255.1 answers"},
+		{"our AS, most likely", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true}, as: 65000, dialErr: "read-failed"}, "AS mismatch suspected: 169.254.255.1 replied"},
 		{"our AS, when it was asked", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true, code: 2, subcode: 2}, as: 65000, dialErr: "read-failed"}, "AS mismatch: 169.254.255.1 expects an AS number other than 65000"},
 		{"notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 3}}, "169.254.255.1 closed the session (notification: code 6(cease)"},
 		{"too many prefixes", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 1}, dialErr: "notification-received"}, "set network.bgp.maxPrefixes"},

@@ -51,7 +51,7 @@ func TestEvictionAnswers(t *testing.T) {
 		{429, webhook, `admission webhook "guard.example.net"`, false},
 		{404, webhook, `admission webhook "guard.example.net"`, false},
 		{409, `{"message":"the UID in the precondition (a) does not match"}`, "<nil>", false},
-		{500, `{"message":"etcd is down"}`, "the API server answered 500: etcd is down", false},
+		{500, `{"message":"etcd is down"}`, "the API server returned 500: etcd is down", false},
 	} {
 		api := client(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, c.body, c.code) }))
 		err := api.evict(t.Context(), plan.Pod{Namespace: "shop", Name: "db-0", UID: "a"})

@@ -315,7 +315,7 @@ func TestUpgradeWaitsForEtcd(t *testing.T) {
 	s.begin(next)
 	s.other = true
 	for range 2 * upgradeTries {
-		if err := s.u.GoOn(t.Context(), self); err == nil || !strings.Contains(err.Error(), "the etcd of cp2") {
+		if err := s.u.GoOn(t.Context(), self); err == nil || !strings.Contains(err.Error(), "the etcd member on cp2") {
 			t.Fatalf("it goes on with %v", err)
 		}
 	}

@@ -147,7 +147,7 @@ func TestConnectPortTaken(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, _, err = connect(t.Context(), t.TempDir(), "", c, newArtifacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, nil)
-		if err == nil || !strings.Contains(err.Error(), "spec.ports."+field+" moves it") {
+		if err == nil || !strings.Contains(err.Error(), "change spec.ports."+field) {
 			t.Errorf("port of %s taken: %v", field, err)
 		}
 		if err := taken.Close(); err != nil {

@@ -115,7 +115,7 @@ func TestSettle(t *testing.T) {
 	old := d.hardware
 	d.hardware = device.Hardware{UUID: "4c4c4544-0051-3210-8057-b2c04f4d3534", MACs: []string{"68:05:ca:b8:f1:aa"}}
 	_, moved := d.boot(t)
-	if moved.Origin != election.Fresh || moved.Inst == first.Inst || moved.HW == first.HW || !strings.Contains(moved.Text, "a cloned or moved disk") {
+	if moved.Origin != election.Fresh || moved.Inst == first.Inst || moved.HW == first.HW || !strings.Contains(moved.Text, "the disk was cloned or moved") {
 		t.Errorf("the disk in another server: %+v", moved)
 	}
 	if _, s := d.boot(t); s.Origin != election.Kept || s.Inst != moved.Inst {
@@ -141,7 +141,7 @@ func TestSettleDamaged(t *testing.T) {
 	_, first := d.boot(t)
 	d.write(t, layout.Elect+"/state.b", "zeros")
 	_, s := d.boot(t)
-	if s.Origin != election.Fresh || s.Inst == first.Inst || !strings.Contains(s.Text, "counts as wiped") || !strings.Contains(s.Text, "state.b") {
+	if s.Origin != election.Fresh || s.Inst == first.Inst || !strings.Contains(s.Text, "is treated as wiped") || !strings.Contains(s.Text, "state.b") {
 		t.Errorf("%+v", s)
 	}
 	if _, next := d.boot(t); next.Origin != election.Kept || next.Inst != s.Inst {
@@ -182,8 +182,8 @@ func TestSettleForeign(t *testing.T) {
 		d.spec.ID = id("9")
 		before := d.tree(t)
 		_, s := d.boot(t)
-		if want := "the state on this disk belongs to cluster " + trustSpec + ", but the user-data to cluster " + id("9") + ": nothing is changed; " +
-			"to use it in this cluster, reinstall it"; s.Origin != election.Foreign || !strings.HasPrefix(s.Text, want) {
+		if want := "the state on this disk belongs to cluster " + trustSpec + ", but the user-data is for cluster " + id("9") + ": no changes were made; " +
+			"to use this server in this cluster, reinstall it"; s.Origin != election.Foreign || !strings.HasPrefix(s.Text, want) {
 			t.Errorf("%s hardware: %+v", name, s)
 		}
 		if diff := cmp.Diff(before, d.tree(t)); diff != "" || d.forgot > 0 {
@@ -211,10 +211,10 @@ func TestSettleClone(t *testing.T) {
 		traces   bool
 		says     string
 	}{
-		"of a used server": {newDisk(t).hardware.UUID, other, false, "a cloned or moved disk, or spec.identity.source was changed; this server takes part as a new instance"},
+		"of a used server": {newDisk(t).hardware.UUID, other, false, "the disk was cloned or moved, or spec.identity.source was changed; this server continues as a new instance"},
 		"on a board with the same UUID": {newDisk(t).hardware.UUID, device.Hardware{UUID: newDisk(t).hardware.UUID, MACs: other.MACs}, false,
-			"and other network cards (68:05:ca:b8:f1:f8, here 68:05:ca:b8:f1:aa): a disk cloned to a board with the same UUID, or all cards were replaced; this server takes part as a new instance"},
-		"on boards with a UUID that many share": {"03000200-0400-0500-0006-000700080009", device.Hardware{UUID: "03000200-0400-0500-0006-000700080009", MACs: other.MACs}, false, "a cloned or moved disk"},
+			"but different network cards (68:05:ca:b8:f1:f8, now 68:05:ca:b8:f1:aa): the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance"},
+		"on boards with a UUID that many share": {"03000200-0400-0500-0006-000700080009", device.Hardware{UUID: "03000200-0400-0500-0006-000700080009", MACs: other.MACs}, false, "the disk was cloned or moved"},
 		"of a member of a cluster":              {newDisk(t).hardware.UUID, other, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -284,8 +284,8 @@ func TestBuriedStaysDown(t *testing.T) {
 			t.Errorf("%s: %v, expected %q", when, err, says)
 		}
 	}
-	down("before the agent looked", "a server with the network cards 68:05:ca:b8:f1:f8; here are 68:05:ca:b8:f1:aa")
-	const says = "this disk carries the node of hardware "
+	down("before the agent looked", "a server with network cards 68:05:ca:b8:f1:f8, but this server has 68:05:ca:b8:f1:aa")
+	const says = "this disk contains a node from hardware "
 	for range 2 {
 		_, settled := clone.boot(t)
 		if !strings.HasPrefix(settled.Buried, says) || !strings.Contains(settled.Buried, layout.KubeletConf) {
@@ -350,7 +350,7 @@ func TestSettleCards(t *testing.T) {
 		"both, one after the other":    {uuid, "auto", []boot{{macs: []string{a, b}}, {macs: []string{b, c}}, {macs: []string{c}}}},
 		"the other was away meanwhile": {uuid, "auto", []boot{{macs: []string{a, b}}, {macs: []string{b}}, {macs: []string{a}}}},
 		"all are replaced":             {uuid, "auto", []boot{{macs: []string{a, b}}, {[]string{c}, replaced}, {macs: []string{c}}}},
-		"all are replaced, mac":        {"", "mac", []boot{{macs: []string{a, b}}, {[]string{c}, "a cloned or moved disk"}}},
+		"all are replaced, mac":        {"", "mac", []boot{{macs: []string{a, b}}, {[]string{c}, "the disk was cloned or moved"}}},
 	} {
 		d, inst, hw := newDisk(t), "", ""
 		d.spec.Identity.Source = tt.source
@@ -409,7 +409,7 @@ func TestSettleWipedMember(t *testing.T) {
 		}
 		d.write(t, layout.Elect+"/state.b", "zeros")
 		_, s := d.boot(t)
-		if s.Origin != election.Fresh || !strings.Contains(s.Text, "counts as wiped") || (s.Evidence != "") != traces {
+		if s.Origin != election.Fresh || !strings.Contains(s.Text, "is treated as wiped") || (s.Evidence != "") != traces {
 			t.Errorf("traces %v: %+v", traces, s)
 		}
 		if kept := d.has(layout.PKI); kept != traces || (d.forgot == 0) != traces {
@@ -431,7 +431,7 @@ func TestSettleDisk(t *testing.T) {
 		"unreadable state": {
 			func() error { return errors.Join(os.Rename(slot, slot+".aside"), os.Symlink("/proc/self/mem", slot)) },
 			func() error { return os.Rename(slot+".aside", slot) },
-			"the fence's state cannot be read, but may not be lost",
+			"the fence state is unreadable but may still exist",
 		},
 		"traces that cannot be looked for": {
 			func() error { return os.WriteFile(filepath.Join(d.root, "etc"), nil, 0o600) },
@@ -441,7 +441,7 @@ func TestSettleDisk(t *testing.T) {
 		"no write": {
 			func() error { return os.Mkdir(filepath.Join(d.root, layout.Elect, "probe"), 0o700) },
 			func() error { return os.Remove(filepath.Join(d.root, layout.Elect, "probe")) },
-			"cannot hold votes, so this server does not vote: ",
+			"cannot store votes in " + filepath.Join(d.root, layout.Elect) + ", so this server cannot vote: ",
 		},
 	} {
 		if err := c.breaks(); err != nil {
@@ -477,7 +477,7 @@ func TestSettleSource(t *testing.T) {
 			d.spec.Identity.Source = change[1]
 			_, now := d.boot(t)
 			if same := now.Inst == first.Inst && now.HW == first.HW; same != sealed || (now.Text == "") != sealed ||
-				!sealed && !strings.Contains(now.Text, "or spec.identity.source was changed; this server takes part as a new instance") {
+				!sealed && !strings.Contains(now.Text, "or spec.identity.source was changed; this server continues as a new instance") {
 				t.Errorf("sealed %v, %v: same %v, %q", sealed, change, same, now.Text)
 			}
 		}

@@ -165,20 +165,20 @@ func TestReadTraces(t *testing.T) {
 		want   string // part of the error, "" for none
 	}{
 		{"chosen", func(*testing.T, *fenceRig) {}, ""},
-		{"no state", func(t *testing.T, r *fenceRig) { remove(t, r.paths.elect) }, "no state of the election"},
-		{"damaged state", func(t *testing.T, r *fenceRig) { r.write(t, filepath.Join(r.paths.elect, "state.b"), []byte("x")) }, "no state of the election"},
+		{"no state", func(t *testing.T, r *fenceRig) { remove(t, r.paths.elect) }, "no election state found"},
+		{"damaged state", func(t *testing.T, r *fenceRig) { r.write(t, filepath.Join(r.paths.elect, "state.b"), []byte("x")) }, "no election state found"},
 		{"another cluster file", func(_ *testing.T, r *fenceRig) { r.cluster.Spec.ID = id("9") }, "the state on this disk belongs to cluster " + trustSpec},
-		{"rebooted", func(t *testing.T, r *fenceRig) { remove(t, r.paths.goStands) }, "not confirmed by enough servers since this boot"},
-		{"confirmed for another epoch", func(t *testing.T, r *fenceRig) { mark(t, r, r.inst, 1) }, "not confirmed by enough servers since this boot"},
-		{"confirmed for another instance", func(t *testing.T, r *fenceRig) { mark(t, r, id("c"), 0) }, "not confirmed by enough servers since this boot"},
-		{"a mark that cannot be read", func(t *testing.T, r *fenceRig) { r.write(t, r.paths.goStands, []byte("{}")) }, "not confirmed by enough servers since this boot"},
+		{"rebooted", func(t *testing.T, r *fenceRig) { remove(t, r.paths.goStands) }, "not been confirmed by enough servers since boot"},
+		{"confirmed for another epoch", func(t *testing.T, r *fenceRig) { mark(t, r, r.inst, 1) }, "not been confirmed by enough servers since boot"},
+		{"confirmed for another instance", func(t *testing.T, r *fenceRig) { mark(t, r, id("c"), 0) }, "not been confirmed by enough servers since boot"},
+		{"a mark that cannot be read", func(t *testing.T, r *fenceRig) { r.write(t, r.paths.goStands, []byte("{}")) }, "not been confirmed by enough servers since boot"},
 		{"no CA", func(t *testing.T, r *fenceRig) { remove(t, r.paths.ca) }, "/etc/kubernetes/pki/ca.crt is missing"},
 		{"another CA", func(t *testing.T, r *fenceRig) {
 			other, _ := fenceCA(t, 2)
 			r.write(t, r.paths.ca, other)
-		}, "joiners would refuse this control plane"},
+		}, "joining servers would reject this control plane"},
 		{"a CA that is none", func(t *testing.T, r *fenceRig) { r.write(t, r.paths.ca, []byte("x")) }, "ca.crt: no PEM block"},
-		{"admin.conf of somebody else", func(t *testing.T, r *fenceRig) { r.write(t, r.paths.adminConf, nil) }, "something else created a cluster"},
+		{"admin.conf of somebody else", func(t *testing.T, r *fenceRig) { r.write(t, r.paths.adminConf, nil) }, "another tool created a cluster"},
 		{"admin.conf of an init that began", func(t *testing.T, r *fenceRig) {
 			r.write(t, r.paths.adminConf, nil)
 			journal, err := durable.OpenJournal(r.paths.journal, "boot", time.Now)
@@ -191,13 +191,13 @@ func TestReadTraces(t *testing.T) {
 			}
 		}, ""},
 		{"another cluster at the endpoint", func(t *testing.T, r *fenceRig) { r.cluster.Spec.Kubernetes.Endpoint.Address = answerTLS(t, strange) },
-			"answers with the certificate of another CA"},
+			"presents a certificate from a different CA"},
 		{"our own API server at the endpoint", func(t *testing.T, r *fenceRig) { r.cluster.Spec.Kubernetes.Endpoint.Address = answerTLS(t, ours) }, ""},
 		{"nobody at the endpoint", func(_ *testing.T, r *fenceRig) { r.cluster.Spec.Kubernetes.Endpoint.Address = "127.0.0.2:1" }, ""},
 		{"a file where the state's directory was", func(t *testing.T, r *fenceRig) {
 			remove(t, r.paths.elect)
 			r.write(t, r.paths.elect, nil)
-		}, "the fence's state cannot be read"},
+		}, "the fence state is unreadable"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newFenceRig(t)

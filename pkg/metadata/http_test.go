@@ -76,7 +76,7 @@ func TestPacket(t *testing.T) {
 		{name: "hangs up", handler: func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, err: "closed the connection"},
 		{name: "HTML", handler: answer(200, "<html>Sign in</html>"), err: "is HTML or XML"},
 		{name: "too large", handler: answer(200, strings.Repeat(" ", maxDocument+1)), err: "more than 1048576 bytes"},
-		{name: "error document", handler: answer(200, `{"error":"no such instance"}`), err: "with an error document"},
+		{name: "error document", handler: answer(200, `{"error":"no such instance"}`), err: "returned an error document"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -135,7 +135,11 @@ func TestMendedID(t *testing.T) {
 			if servers != nil && (err != nil || d.ID != "rack1-u7" || d.Hostname != "cp1") {
 				t.Errorf("%s: %+v, %v", tt.platform, d, err)
 			}
-			if servers == nil && (err == nil || !strings.Contains(err.Error(), "no id")) {
+			want := "has no id"
+			if tt.platform == cluster.PlatformAuto { // detection rejects the document
+				want = "the server ID is missing"
+			}
+			if servers == nil && (err == nil || !strings.Contains(err.Error(), want)) {
 				t.Errorf("%s without spec.static: %+v, %v", tt.platform, d, err)
 			}
 		}

@@ -25,7 +25,7 @@ func TestCalico(t *testing.T) {
 		compare(t, name, got)
 	}
 	for changed, want := range map[string]string{
-		"DaemonSet":   `lacks ["DaemonSet calico-node"]`,
+		"DaemonSet":   `is missing ["DaemonSet calico-node"]`,
 		"calico-ipam": "cni_network_config has no",
 		"calico/cni":  `unexpected image "quay.io/other:v3.32.1"`,
 	} {

@@ -201,7 +201,7 @@ func TestOrderEnds(t *testing.T) {
 			t.Errorf("%s was lost: %+v", round, r.state("cp1"))
 		}
 		r.servers["w1"].view.Leader = ""
-		r.order("cp1", dead("cp2", "cp3"), "life 1")
+		r.order("cp1", dead("cp2", "cp3"), "(restore #1)")
 	}
 }
 
@@ -220,7 +220,7 @@ func TestUnheardDecision(t *testing.T) {
 	r.servers["cp2"].off, r.lose = false, func(from, _ string, m election.RestoreMessage) bool {
 		return from == "cp1" && m.Kind == election.MsgDecided
 	}
-	r.order("cp1", dead("cp3"), "life 1")
+	r.order("cp1", dead("cp3"), "(restore #1)")
 	r.servers["cp1"].off = true
 	r.order("cp2", agent.RestoreOrder{Cancel: true}, "may already have been approved")
 	if r.order("cp2", dead("cp1", "cp3"), "an earlier restore request from cp1 was approved"); r.state("cp2") != r.state("cp1") {
@@ -234,9 +234,9 @@ func TestBothSidesOfACut(t *testing.T) {
 	left := map[string]bool{"cp2": true, "x1": true}
 	r.servers["cp2"].off, r.lose = false, func(from, to string, _ election.RestoreMessage) bool { return left[from] != left[to] }
 	r.order("cp2", dead("cp1", "cp3"), "not enough founding servers")
-	r.order("cp1", dead("cp2", "cp3"), "life 1")
+	r.order("cp1", dead("cp2", "cp3"), "(restore #1)")
 	// Without a vote nothing prevents the second, but it is found.
-	r.order("cp2", agent.RestoreOrder{Dead: []string{"cp1", "cp3", "w1", "w2"}, Forced: true}, "life 1")
+	r.order("cp2", agent.RestoreOrder{Dead: []string{"cp1", "cp3", "w1", "w2"}, Forced: true}, "(restore #1)")
 	r.lose = nil
 	if err := r.servers["cp2"].Learn(t.Context(), []agent.Peer{{Address: r.servers["w1"].Self.Address}}); !strings.Contains(fmt.Sprint(err), "two clusters") {
 		t.Error(err)
@@ -245,7 +245,7 @@ func TestBothSidesOfACut(t *testing.T) {
 
 func TestSignatures(t *testing.T) {
 	r := newRack(t)
-	r.order("cp1", dead("cp2", "cp3"), "life 1")
+	r.order("cp1", dead("cp2", "cp3"), "(restore #1)")
 	secret := must(identity.EnrolmentAuthority(must(identity.Derive(cluster.Secret(strings.Repeat("s", 32)), "spec"))))
 	endorse := func(q *request) { q.Endorsement = r.servers["cp1"].notary.Endorse(encode(q.Message)) }
 	for what, change := range map[string]func(*request){

@@ -150,8 +150,8 @@ func TestMultipart(t *testing.T) {
 	}{
 		"all goes well":       {methods: "POST PUT PUT PUT POST"},
 		"a part fails once":   {fails: part2, times: 1, status: 503, methods: "POST PUT PUT PUT PUT POST"},
-		"a part always fails": {fails: part2, times: 9, status: 503, want: "part 2: https://s3.example.net answers 503", methods: "POST PUT PUT PUT PUT DELETE"},
-		"a part is refused":   {fails: part2, times: 9, status: 403, want: "answers 403", methods: "POST PUT PUT DELETE"},
+		"a part always fails": {fails: part2, times: 9, status: 503, want: "part 2: https://s3.example.net returned 503", methods: "POST PUT PUT PUT PUT DELETE"},
+		"a part is refused":   {fails: part2, times: 9, status: 403, want: "returned 403", methods: "POST PUT PUT DELETE"},
 		"the abort is refused too": {fails: func(r *http.Request) bool { return r.Method != "POST" }, times: 9, status: 403,
 			want: "its parts remain", methods: "POST PUT DELETE"},
 		"an error inside a 200": {fails: completes, times: 1, status: 200, body: "<?xml version=\"1.0\"?>\n  \n<Error><Code>InternalError</Code></Error>",
@@ -212,7 +212,7 @@ func TestKeyFromSecret(t *testing.T) {
 	all["muster-s3"] = map[string][]byte{"secretAccessKey": []byte("sesame")}
 	s.upload(t.Context(), t, "must contain the keys accessKeyID and secretAccessKey")
 	all["muster-s3"]["accessKeyID"] = []byte("former")
-	s.upload(t.Context(), t, "answers 403")
+	s.upload(t.Context(), t, "returned 403")
 	all["muster-s3"]["accessKeyID"] = []byte("rotated\n")
 	s.upload(t.Context(), t, "")
 }

@@ -169,7 +169,7 @@ func TestUpload(t *testing.T) {
 	defer s3.Close()
 	b := Bucket{S3: cluster.S3{Endpoint: s3.URL, Bucket: "backups", Region: "r", AccessKeyID: "id", SecretAccessKey: "s"}, Folder: "k8s", From: s.Store, HTTP: s3.Client()}
 	first := s.save()
-	if err := b.Upload(t.Context(), "cp1"); err == nil || !strings.Contains(err.Error(), "answers 404 NoSuchBucket") {
+	if err := b.Upload(t.Context(), "cp1"); err == nil || !strings.Contains(err.Error(), "returned 404 NoSuchBucket") {
 		t.Errorf("without the bucket: %v", err)
 	}
 	must(0, objects.CreateBucket("backups"))

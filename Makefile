@@ -50,7 +50,7 @@ dist: go ## build a release into dist/, with packages and checksums (CHECK=1: bu
 # ALL, the large ones run without it only, and the others with it only. Then more packages
 # run at once, too, as many tests wait.
 RACE := $(addprefix ./pkg/,gossip discovery events rpc identity metadata network firewall)
-LARGE := ./pkg/election ./pkg/bootstrap
+LARGE := ./pkg/election ./pkg/bootstrap/...
 TEST_RACE = env -u CGO_CFLAGS -u CGO_LDFLAGS -u CC GOFLAGS= CGO_ENABLED=1 $(QUICK) go test -race -timeout 20m
 
 test: build ## run go vet and all tests that need no servers (ALL=1: include the long searches)
@@ -68,7 +68,7 @@ test: build ## run go vet and all tests that need no servers (ALL=1: include the
 
 check-race: go ## run the agent's in-memory cluster tests with the race detector
 	test/need.sh test
-	$(TEST_RACE) ./pkg/bootstrap
+	$(TEST_RACE) ./pkg/bootstrap/...
 
 check-scale: go ## upgrade 100 and 1,000 agents in virtual time, and compare their calls per second
 	MUSTER_SCALE=1 $(PURE) $(QUICK) go test -count=1 -v -timeout 60m -run TestCallsGrowLinearly ./pkg/bootstrap

@@ -88,7 +88,7 @@ func situations() map[string][]member.Status {
 	ready := serverStatus("cp-1.ams1.example.net", "fd00:99:14::9", member.ControlPlane, member.Ready, 49*time.Hour, later)
 	ready.Network.ElasticIPs = leader.Network.ElasticIPs[:1]
 	ready.Network.Firewall = member.FirewallStatus{State: member.FirewallOn}
-	ready.Certificates = member.CertificateStatus{End: ready.Time.AddDate(0, 3, 0), File: "/etc/kubernetes/pki/apiserver.crt", Detail: "certificates will be renewed on one control plane at a time; waiting for cp2 to be Ready"}
+	ready.Certificates = member.CertificateStatus{End: ready.Time.AddDate(0, 3, 0), File: "/etc/kubernetes/pki/apiserver.crt", Detail: "renewal will start on one control plane at a time; waiting for cp2 to be Ready"}
 	worker := serverStatus("w1", "10.99.14.15", member.Worker, member.Ready, 90*time.Minute, later)
 	worker.Network.Firewall = member.FirewallStatus{State: member.FirewallFailed, Reason: "nft is not installed"}
 

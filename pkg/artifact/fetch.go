@@ -37,13 +37,13 @@ func (s *Store) fetch(ctx context.Context, it item, peers []Peer) error {
 	try := func(f source, patient bool) (done bool) {
 		err := s.fetchFrom(ctx, it, f, patient)
 		if err == nil {
-			s.Log.Info("artefact", "name", it.name, "from", f.location, "bytes", it.Size)
+			s.Log.Info("artifact", "name", it.name, "from", f.location, "bytes", it.Size)
 			return true
 		}
 		if errors.Is(err, fs.ErrNotExist) && s.Baked != "" && f.name == s.Baked {
 			return false // an image need not have it
 		}
-		s.Log.Warn("artefact", "name", it.name, "from", f.location, "error", err)
+		s.Log.Warn("artifact", "name", it.name, "from", f.location, "error", err)
 		s.progress.fault(f.name, err.Error())
 		failures = append(failures, fmt.Sprintf("%s: %v", f.location, err))
 		if errors.Is(err, errSlow) && !patient {

@@ -24,7 +24,7 @@ type ControlPlaneLock struct {
 // LockedTask is a task that a control plane runs while it holds the lock.
 type LockedTask struct {
 	Kind string // a restarted agent reacquires the lock for a task of the same kind
-	Text string // a clause that starts status messages, such as "certificates will be renewed"
+	Text string // a clause that starts status messages, such as "renewal will start"
 	// Waits returns what the task waits for while the given control planes are not Ready, or "" if it can
 	// proceed. If Waits is nil, the task never waits.
 	Waits func(notReady []string) string

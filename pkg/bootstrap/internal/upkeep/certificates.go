@@ -159,7 +159,7 @@ func (r *CertificateRenewer) due() bool {
 
 // renewInTurn renews the certificates while holding the control plane lock.
 func (r *CertificateRenewer) renewInTurn(ctx context.Context, todo plan.Upkeep) error {
-	return r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "certificates", Text: "certificates will be renewed", Waits: todo.Waits, Do: func(ctx context.Context) error {
+	return r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "certificates", Text: "renewal will start", Waits: todo.Waits, Do: func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
 		defer cancel()
 		return r.renew(ctx, todo)

@@ -13,7 +13,7 @@ func writeAdmissions(w io.Writer, servers []member.Status) {
 	open := openAdmissions(servers)
 	const most = 4 // a console has 24 lines
 	for _, a := range open[:min(most, len(open))] {
-		text := fmt.Sprintf("%s can join by %s", a.Fingerprint, a.By)
+		text := fmt.Sprintf("%s is allowed to join (admitted by: %s)", a.Fingerprint, a.By)
 		if a.Worker {
 			text += ", as a worker"
 		}

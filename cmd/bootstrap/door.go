@@ -99,7 +99,7 @@ func doorText(d member.DoorStatus) string {
 	case d.By != cluster.EnrolKnown:
 		return "Join policy is open: anyone with the user-data can join. To close it, set spec.servers.enrol.by: known (docs/joining.md)."
 	case !d.FoundingUntil.IsZero():
-		return "Join policy is closed, but anyone with the user-data can claim an unused founding place until " + d.FoundingUntil.UTC().Format(time.DateTime) + " UTC."
+		return "Join policy is closed, but anyone with the user-data can join in place of a missing founding server until " + d.FoundingUntil.UTC().Format(time.DateTime) + " UTC."
 	}
 	return "Join policy is closed: new servers need known hardware, an invitation or approval."
 }

@@ -18,8 +18,8 @@ const approveHelp = `bootstrap approve admits a server that is waiting for appro
 If the join policy is closed, run it on a control plane with the fingerprint of the server's
 key. Get the fingerprint from bootstrap status on the waiting server.
 
-If the join policy is open, pass a hardware ID to admit a server although the cluster already
-has all its expected servers. bootstrap status on a control plane lists the waiting servers.
+If the join policy is open, pass a hardware ID to admit a server beyond the expected number.
+bootstrap status on a control plane lists the waiting servers.
 
 If too few servers remain to confirm a formed cluster, run it with --ca on the waiting server
 itself. That server then trusts the cluster whose CA has the given hash.

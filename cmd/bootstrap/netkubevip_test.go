@@ -69,7 +69,7 @@ func TestNetResetKubeVIP(t *testing.T) {
 			}
 			return os.Remove(file)
 		}}}
-	const said = "remove the kube-vip pod, which withdraws its BGP routes\nremove 198.51.100.92/32 on lo, which kube-vip added\n"
+	const said = "remove the kube-vip pod, which withdraws its BGP routes\nremove 198.51.100.92/32 (added by kube-vip) from lo\n"
 	for _, step := range []struct {
 		name              string
 		yes, hangs        bool

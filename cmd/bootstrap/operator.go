@@ -46,7 +46,7 @@ correct one.
 
 You can supersede a leader only until etcd has a second voting member. If the cluster is already
 sealed, all its data is lost. In that case, set --lose-cluster to the nodes that have joined and
-must be reset (the command lists them), or to none.
+must be reset (the command lists them), or to "none".
 
 Without --yes, this is a dry run that also lists the risks.
 
@@ -64,7 +64,7 @@ responding, 77 refused or not root.
 var supersedeCommand = act("supersede", "replace a lost server that was elected to create the first control plane", supersedeHelp, 0, func(set *flag.FlagSet) func(string) (supersedeAct, error) {
 	epoch := set.Int64("epoch", -1, "the `epoch` to supersede")
 	dead := set.String("confirm-dead", "", "the `hardware ID` of the powered-off server that holds GO")
-	lose := set.String("lose-cluster", "", "the `nodes` that joined the sealed cluster and must be reset, or none")
+	lose := set.String("lose-cluster", "", "the `nodes` that joined the sealed cluster and must be reset, or \"none\"")
 	return func(string) (supersedeAct, error) {
 		if *epoch < 0 || *dead == "" {
 			return supersedeAct{}, errors.New("--epoch and --confirm-dead are required (bootstrap status shows their values)")

@@ -107,7 +107,7 @@ func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
 		var o restoreOptions
 		o.flags(set)
 		set.String("o", "text", "the output `format`: text or json")
-		set.StringVar(&o.From, "from", "", "the `source` to restore from: survivor, a snapshot name or a file (default: the newest)")
+		set.StringVar(&o.From, "from", "", "the `source` to restore from: \"survivor\" (this server's etcd data), a snapshot name or a file (default: the newest)")
 		set.StringVar(&o.key, "key", "", "your age identity `file`")
 		set.Func("confirm-dead", "comma-separated `names` of the servers you powered off", func(names string) error {
 			o.Dead = append(o.Dead, strings.Fields(strings.ReplaceAll(names, ",", " "))...)

@@ -233,7 +233,7 @@ var agentStates = map[string]string{
 // preparing says what host preparation does now.
 func preparing(p member.Preparation) string {
 	if f := p.Artefacts; p.Step == "artefacts" && f.Items > 0 {
-		return fmt.Sprintf("artifacts, %d of %d, %d of %d MB", f.Done, f.Items, f.Bytes/1e6, f.Size/1e6)
+		return fmt.Sprintf("downloading artifacts (%d of %d files, %d of %d MB)", f.Done, f.Items, f.Bytes/1e6, f.Size/1e6)
 	}
 	return p.Step
 }

@@ -65,7 +65,7 @@ func situations() map[string][]member.Status {
 	forming := decreed("forming")
 	forming.Votes = 3
 	cp1 := serverStatus("cp1", "10.99.14.9", "", member.RollCall, 42*time.Second, forming)
-	cp1.Waiting = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp1, cp2, w1)"
+	cp1.Waiting = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 servers that never responded (present: cp1, cp2, w1)"
 	early := member.Status{Member: member.Member{Phase: member.Metadata}, Problem: "metadata: GET http://192.0.2.1/metadata: 500 Internal Server Error"}
 
 	leader := serverStatus("cp1", "10.99.14.9", member.ControlPlane, member.Ready, time.Minute+3500*time.Millisecond, decreed("sealed"))

@@ -292,7 +292,7 @@ func (s summary) String() string {
 	if s.Locked > 0 {
 		line("lock", "%s, installed if missing from the image", count(s.Locked, "artifact"))
 	} else {
-		line("programs", "not downloaded: Kubernetes must be in the image (or run userdata lock)")
+		line("binaries", "not downloaded: Kubernetes must be in the image (or run userdata lock)")
 	}
 	if s.Limit == userdata.Unlimited {
 		line("user-data", "%d bytes", s.Bytes)

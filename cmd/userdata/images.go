@@ -91,7 +91,7 @@ func (l locker) neededImages(ctx context.Context, spec cluster.Spec, was, lock c
 			return nil, cli.Exit(cli.Data, fmt.Errorf("%s: %q is not a valid container image name", i.For, i.Name))
 		}
 		if ref.Identifier() == name.DefaultTag {
-			fmt.Fprintf(l.Err, "%s: the kubelet pulls %s on every start because its tag is latest; use another tag, or set imagePullPolicy: IfNotPresent\n", i.For, i.Name)
+			fmt.Fprintf(l.Err, "%s: the kubelet pulls %s on every start because its tag is \"latest\"; use another tag, or set imagePullPolicy: IfNotPresent\n", i.For, i.Name)
 		}
 	}
 	return images, nil
@@ -184,7 +184,7 @@ func (l locker) archives(ctx context.Context, spec cluster.Spec, images []cluste
 			if digest, err = l.writeArchive(ctx, file, images, arch); err != nil {
 				return pin, err
 			}
-			fmt.Fprintf(l.Out, "wrote %s: %s, %d MB; bootstrap bake reads it from this path, servers download it from %s\n", file, count(len(images), "image"), digest.Size/1e6, a.At(arch)[0])
+			fmt.Fprintf(l.Out, "wrote %s: %s, %d MB; bootstrap bake reads it from this path, and servers download it from %s\n", file, count(len(images), "image"), digest.Size/1e6, a.At(arch)[0])
 		}
 		pin.Set(arch, digest)
 	}

@@ -145,7 +145,7 @@ func TestLockImages(t *testing.T) {
 	g.expect(cli.Data, "is stale", "lock", "--check")
 	g.expect(cli.Data, "nginx: no image for linux/arm64", "lock")
 	g.push("docker.io/library/nginx:latest", "amd64", "arm64")
-	g.expect(0, "because its tag is latest", "lock")
+	g.expect(0, `because its tag is "latest"`, "lock")
 	if _, names, _ := g.archive("amd64"); names["docker.io/library/nginx:latest"] == "" || names["docker.io/library/nginx:1"] != "" {
 		t.Errorf("the archive has %v", names)
 	}

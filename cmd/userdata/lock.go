@@ -28,7 +28,7 @@ the CNI plugins, crictl, the agent and the files listed in spec.artifacts, for e
 architecture. Verifies each file against its published checksum, and writes
 cluster.lock.yaml next to cluster.yaml. Files that are already pinned are not
 downloaded again. If a file is unavailable or fails verification, nothing is written.
-Commit the lock file: check and render read it.
+Commit the lock file: userdata check and userdata render read it.
 
 Digests of the pod network images are fetched from their registry, using your docker
 credentials if present. If servers get their images from archives, or only mirrors are

@@ -254,7 +254,7 @@ func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
 		p := absentPlan{Absent: a.Absent, Forms: a.Forms, ByMajority: a.ByMajority}
 		p.Comes, p.Do = f.comesTo(a)
 		if a.Forms != election.Never && found > 0 && a.Absent >= found {
-			p.Note = fmt.Sprintf("unless all %d servers in spec.discovery are absent: the others could not find each other", found)
+			p.Note = fmt.Sprintf("requires at least one of the %d servers in spec.discovery, so that the others can find each other", found)
 		}
 		if a.Forms == election.Depends && e.N < f.Servers {
 			p.Note = fmt.Sprintf("if %d of the %d electors are up", e.Q, e.N)
@@ -281,12 +281,12 @@ func (f *forecast) comesTo(a election.Absence) (comes, do string) {
 	here := f.Servers - a.Absent
 	if a.Forms != election.Never {
 		low, high := max(a.ControlPlanes[0], 1), a.ControlPlanes[1]
-		comes = fmt.Sprintf("forms: %s, %s", count(high, "control plane"), count(here-high, "worker"))
+		comes = fmt.Sprintf("cluster forms with %s and %s", count(high, "control plane"), count(here-high, "worker"))
 		if low < high {
-			comes = fmt.Sprintf("forms: %d to %d control planes among %d servers, the rest are workers", low, high, here)
+			comes = fmt.Sprintf("cluster forms with %d servers, including %d to %d control planes", here, low, high)
 		}
 		if a.ControlPlanes[0] == 0 {
-			comes = "forms if an eligible server is up: at most " + count(high, "control plane")
+			comes = "cluster forms if an eligible server is up, with at most " + count(high, "control plane")
 		}
 		if high < f.ControlPlanes {
 			do = fmt.Sprintf("servers that join later become control planes until there are %d", f.ControlPlanes)
@@ -295,20 +295,20 @@ func (f *forecast) comesTo(a election.Absence) (comes, do string) {
 	}
 	worst := ""
 	if f.Voters < f.Servers {
-		worst = "at worst "
+		worst = "as few as "
 	}
-	comes = fmt.Sprintf("waits for quorum: %s%d of %d votes", worst, max(0, f.Quorum-a.Missing), f.Quorum)
+	comes = fmt.Sprintf("no quorum: %s%d of %d votes", worst, max(0, f.Quorum-a.Missing), f.Quorum)
 	switch {
 	case here == 0:
 		return "no cluster", ""
 	case a.ControlPlanes[1] == 0:
-		return "waits: no running server is eligible as a control plane", "power on one of: " + f.Eligible
+		return "cluster cannot form: no running server is eligible as a control plane", "power on an eligible server (" + f.Eligible + ")"
 	case a.ByMajority != election.Never:
 		return comes, fmt.Sprintf("power on %d more; if you cannot, run `bootstrap quorum --majority` on a waiting server to lower the quorum to %d", a.Missing, f.Majority)
 	}
 	do = fmt.Sprintf("power on %d more", a.Missing)
 	if f.Majority < f.Quorum {
-		do += fmt.Sprintf(", or %d and let the majority decide", a.Missing-(f.Quorum-f.Majority))
+		do += fmt.Sprintf(", or power on %d and run `bootstrap quorum --majority`", a.Missing-(f.Quorum-f.Majority))
 	}
-	return comes, do + "; if you cannot, start over: run userdata init, lower expect, and reinstall"
+	return comes, do + "; if you cannot, start over: run `userdata init`, lower spec.servers.expect, and reinstall the servers"
 }

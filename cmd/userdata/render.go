@@ -33,13 +33,13 @@ All formats produce the same result on the server:
 
 Binaries are installed under /usr/local, or under /opt with ignition because Flatcar's
 /usr is read-only. Use --prefix to change this. For an image built with bootstrap bake,
-use the same prefix as for bake.
+use the same prefix in both commands.
 
 You can also render user-data for one role (--role), for one server (--server), or for
 each server in a list (--per-server). Per-server output is written to files in
 --output-dir, or to standard output as one JSON object per line. All these servers take
 part in the same vote. Their user-data differs only in control plane eligibility and,
-with platform static, in the server's own description.
+on the static platform, in the server's own description.
 
 With packetAPI discovery, the user-data also contains the API token, read from
 --api-token or from NAME.api-token next to the cluster file. Use a read-only token.
@@ -77,7 +77,7 @@ user-data is too large.
 		r.invite.flags(set)
 		set.StringVar(&r.role, "role", "", "render for servers with this `ROLE`: control-plane or worker")
 		set.StringVar(&r.server, "server", "", "render only for the server with this `hostname`")
-		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line); the value spec uses spec.static")
+		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line), or pass \"spec\" to use spec.static")
 		set.StringVar(&r.dir, "output-dir", "", "the `directory` to write to, one file per server")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -155,7 +155,7 @@ func limited(limit string) (userdata.Platform, error) {
 
 // checkJoin refuses a command line that asks for joining user-data by half.
 func checkJoin(join bool, ca string) error {
-	const where = "see caHash in the output of bootstrap status -o json on any server in the cluster"
+	const where = "see the caHash field in the output of bootstrap status -o json on any server in the cluster"
 	switch {
 	case !join && ca != "":
 		return cli.Exit(cli.Usage, errors.New("--ca requires --join: add --join, or remove --ca for founding servers"))
@@ -196,7 +196,7 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 	if key := c.Spec.Upkeep.Snapshots.S3.SecretAccessKey; key == cluster.Hidden {
 		return cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder for a redacted value: restore the original key", r.file, cluster.Hidden))
 	} else if key != "" {
-		fmt.Fprintln(s.Err, "warning: this user-data contains the S3 key, which the provider and every server can read: restrict the key to putting objects, or use secretName")
+		fmt.Fprintln(s.Err, "warning: this user-data contains the S3 key, which the provider and every server can read: restrict the key to s3:PutObject and s3:AbortMultipartUpload, or use secretName")
 	}
 	if r.ca != "" {
 		if err := joining(&c, r.file, r.ca); err != nil {

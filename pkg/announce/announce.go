@@ -225,7 +225,7 @@ func (a *announcer) setLo(ctx context.Context, have map[netip.Prefix]bool) {
 func (a *announcer) setGate(ctx context.Context, open bool, why string) {
 	a.mu.Lock()
 	if open != a.open {
-		a.log.Info("health gate", "open", open, "why", why)
+		a.log.Info("API server health changed", "healthy", open, "reason", why)
 	}
 	a.open, a.why = open, why
 	a.mu.Unlock()

@@ -91,7 +91,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // restarts.
 func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) error {
 	if err := c.ipc.Post(ctx, pathWithhold, withholdRequest{Prefix: p, Withheld: withheld}, nil); err != nil {
-		return fmt.Errorf("withhold %s (%t) on the BGP speaker: %w", p, withheld, err)
+		return fmt.Errorf("update %s (withheld=%t) on the BGP speaker: %w", p, withheld, err)
 	}
 	return nil
 }

@@ -114,5 +114,5 @@ func silenceReason(p plan.Peer, f facts) string {
 	if p.Password != "" {
 		what = "the MD5 password is wrong, the router is not configured for this server, or BGP is not running on the router"
 	}
-	return fmt.Sprintf("no response from %s port 179 to %s: %s", p.Address, p.Source, what)
+	return fmt.Sprintf("no response from %s on port 179 (source address %s): %s", p.Address, p.Source, what)
 }

@@ -88,13 +88,13 @@ func check(p plan.Announcement) error {
 		"version %d, expected %d or %d", p.Version, plan.AnnouncementVersion, plan.ServicesVersion)
 	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in version %d, but requires version %d", p.Version, plan.ServicesVersion)
 	bad(p.RouterID.Is4() && !p.RouterID.IsUnspecified(), "routerID %q, expected an IPv4 address", p.RouterID)
-	bad(p.AS != 0, "as is 0, expected this server's AS number")
+	bad(p.AS != 0, `field "as" is 0, expected this server's AS number`)
 	bad(len(p.Peers) > 0, "no peers: the metadata has no bgp_neighbors for an address of this server")
 	seen := map[netip.Addr]bool{}
 	for _, peer := range p.Peers {
 		bad(peer.Address.IsValid() && peer.Source.IsValid() && peer.Address.Is4() == peer.Source.Is4(),
 			"peer %q with source %q, expected two addresses of one family", peer.Address, peer.Source)
-		bad(peer.AS != 0, "peer %q has as 0, expected the router's AS number", peer.Address)
+		bad(peer.AS != 0, "peer %q has AS number 0, expected the router's AS number", peer.Address)
 		bad(len(peer.Password) <= maxPassword, "the password for peer %q has %d bytes, but TCP MD5 allows at most %d", peer.Address, len(peer.Password), maxPassword)
 		bad(!seen[peer.Address], "peer %q is listed twice", peer.Address)
 		seen[peer.Address] = true

@@ -90,7 +90,7 @@ func TestReadPlan(t *testing.T) {
 		{"health port", func(p *plan.Announcement) { *p = servicePlan(); p.Services[0].HealthURL = "10.70.1.1:31999" }, "expected http://ADDRESS:PORT/"},
 		{"limit", func(p *plan.Announcement) { *p = servicePlan(); p.MaxPrefixes = -1 }, "maxPrefixes -1"},
 		{"router id", func(p *plan.Announcement) { p.RouterID = netip.MustParseAddr("::1") }, `routerID "::1"`},
-		{"as", func(p *plan.Announcement) { p.AS = 0 }, "as is 0"},
+		{"as", func(p *plan.Announcement) { p.AS = 0 }, `field "as" is 0`},
 		{"no peers", func(p *plan.Announcement) { p.Peers = nil }, "no peers"},
 		{"mixed families", func(p *plan.Announcement) { p.Peers[0].Source = netip.MustParseAddr("fd00::1") }, "one family"},
 		{"peer as", func(p *plan.Announcement) { p.Peers[0].AS = 0 }, "router's AS number"},

@@ -25,7 +25,7 @@ const (
 )
 
 // notTried is why addresses of Services wait when the speaker starts.
-const notTried = "Services are not reachable from this server yet (not probed yet)"
+const notTried = "Service reachability from this server has not been checked yet"
 
 // readWorked returns why Services do not work on this server, as far as a speaker before
 // this one left word: kube-proxy's rules stay when it ends, so once a boot is enough.

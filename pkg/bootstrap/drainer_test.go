@@ -160,16 +160,16 @@ func TestDrainPolicies(t *testing.T) {
 			{name: "a replacement is left alone", pods: pods{operatorPod, cachePod}, state: drain.Done, left: "o+",
 				events: []string{"drain will permanently delete pods or their data: shop/cache (emptyDir data)"}},
 			{name: "finalizer", pods: pods{stuckPod}, state: drain.TimedOut, left: "s", says: " UTC (finalizers: example.net/keep)",
-				events: []string{"drain timed out, retrying at 2000-01-01 01:"}},
+				events: []string{"drain timed out; retrying at 2000-01-01 01:"}},
 			{name: "wait", policy: cluster.Drain{OnTimeout: cluster.DrainWait}, pods: pods{heldPod}, state: drain.Pending, left: "h", says: "budget web",
 				events: []string{"drain is blocked: shop/held: the disruption budget web"}},
 			{name: "proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{heldPod}, state: drain.Done, left: "h",
-				events: []string{"drain timed out after 1m0s, proceeding with pods remaining: shop/held"}},
+				events: []string{"drain timed out after 1m0s; proceeding despite the remaining pods: shop/held"}},
 			{name: "protection outranks proceed", policy: cluster.Drain{OnTimeout: cluster.DrainProceed}, pods: pods{operatorPod, protected},
-				state: drain.TimedOut, left: "o c", says: "shop/cache: protected by its annotation", events: []string{"drain timed out, retrying"}},
+				state: drain.TimedOut, left: "o c", says: "shop/cache: protected by its annotation", events: []string{"drain timed out; retrying"}},
 			{name: "earlier control plane", earlier: true, pods: pods{cachePod}, state: drain.Done},
 			{name: "earlier control plane, protection", earlier: true, policy: cluster.Drain{EmptyDir: cluster.DrainProtect, OnTimeout: cluster.DrainProceed},
-				pods: pods{cachePod}, state: drain.TimedOut, left: "c", says: "would evict protected pods", events: []string{"drain timed out, retrying"}},
+				pods: pods{cachePod}, state: drain.TimedOut, left: "c", says: "would evict protected pods", events: []string{"drain timed out; retrying"}},
 		} {
 			c.policy.Timeout = time.Minute
 			d, calls := w.drainerOfW1(c.policy)

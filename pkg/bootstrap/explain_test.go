@@ -191,13 +191,13 @@ func TestAnotherConfigurationIsInStatus(t *testing.T) {
 		w.named("cp3").expect = 9 // began with 3
 		w.boot("cp1", "cp2", "cp3")
 		pass(5 * time.Second)
-		for name, want := range map[string]string{"cp1": "cp2 has expect: 9, but this server has 3", "cp2": "cp1 has expect: 3, but this server has 9"} {
+		for name, want := range map[string]string{"cp1": "cp2 has spec.servers.expect: 9, but this server has 3", "cp2": "cp1 has spec.servers.expect: 3, but this server has 9"} {
 			if got := w.status(name).Problem; !strings.Contains(got, want) {
 				t.Errorf("%s: problem %q, expected %q", name, got, want)
 			}
 		}
 		st := w.status("cp3")
-		if began := "this server first booted with expect: 3"; !strings.Contains(st.Waiting, began) || strings.Contains(st.Problem, began) {
+		if began := "this server first booted with spec.servers.expect: 3"; !strings.Contains(st.Waiting, began) || strings.Contains(st.Problem, began) {
 			t.Errorf("cp3 waits for %q, problem %q; expected %q in the wait alone", st.Waiting, st.Problem, began)
 		}
 	})
@@ -212,7 +212,7 @@ func TestChangedNumbersAfterSealed(t *testing.T) {
 		w.boot("cp2")
 		w.formed(5*time.Minute, "cp2")
 		st := w.status("cp2")
-		if want := "expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed"; !strings.Contains(st.Problem, want) ||
+		if want := "the spec.servers settings in the user-data (expect, quorum or electors) differ from those used to form the cluster; they are ignored because the cluster is sealed"; !strings.Contains(st.Problem, want) ||
 			st.Waiting != "" || st.Role != member.ControlPlane {
 			t.Errorf("%s, waits for %q, problem %q; expected ready with %q", st.Role, st.Waiting, st.Problem, want)
 		}

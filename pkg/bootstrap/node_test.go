@@ -66,7 +66,7 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 		}
 		w.deleteNode("w1")
 		pass(10 * time.Minute)
-		w.says("w1", member.Waiting, "a reset: this server was removed from the cluster; to rejoin")
+		w.says("w1", member.Waiting, "an operator to reset this server, which was removed from the cluster; to rejoin")
 		if got := w.returnedOf("w1"); len(got) != 1 {
 			t.Errorf("w1 came back %d times, expected once, before it was removed", len(got))
 		}

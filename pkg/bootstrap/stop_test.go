@@ -166,7 +166,7 @@ func TestElasticIPs(t *testing.T) {
 		{"the address cannot be deleted at first", []bool{true, false}, 1,
 			slices.Concat(add, drop, drop, []string{"withhold " + ip + " false"}), ""},
 		{"the address cannot be deleted", []bool{true, false}, 9, slices.Concat(add, drop, drop),
-			"API server unhealthy; removing the Elastic IPs failed, retrying: removing the Elastic IP " + ip + " from lo: no"},
+			"the API server is unhealthy, and removing the Elastic IPs failed (will retry): removing the Elastic IP " + ip + " from lo: no"},
 		{"the address cannot be deleted until it may stay", []bool{true, false, true}, 9, slices.Concat(add, drop, drop, add), ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {

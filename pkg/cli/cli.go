@@ -171,7 +171,7 @@ func (c Command) run(ctx context.Context, name string, args []string, s Streams)
 	case err != nil:
 		err = Wrong(err)
 	case c.Root != "" && os.Geteuid() != 0:
-		err = Exit(Permission, fmt.Errorf("must be run as root: %s", c.Root))
+		err = Exit(Permission, fmt.Errorf("must be run as root because %s", c.Root))
 	default:
 		err = run(ctx, s, words)
 	}

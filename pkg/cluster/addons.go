@@ -13,9 +13,9 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Addon is a set of Kubernetes manifests. A control plane applies it with server-side apply
-// once the API server is available and all preceding add-ons have been applied. Exactly one of
-// file, url and inline must be set.
+// Addon is a set of Kubernetes manifests. A control plane applies it with server-side apply once
+// the API server is available and all preceding add-ons have been applied. Exactly one of `file`,
+// `url` and `inline` must be set.
 type Addon struct {
 	// Name is the name of the add-on. Must be a DNS label and unique in the list.
 	Name string `yaml:"name" required:"true" example:"cni"`
@@ -26,7 +26,7 @@ type Addon struct {
 	// URL is the URL from which the control planes download the manifests. The host does not need
 	// to be trusted, because the sha256 is verified.
 	URL string `yaml:"url,omitempty"`
-	// SHA256 is the SHA-256 checksum of the file at url, as 64 hex digits.
+	// SHA256 is the SHA-256 checksum of the file at `url`, as 64 hex digits.
 	SHA256 string `yaml:"sha256,omitempty"`
 	// Inline contains the manifests as an inline string.
 	Inline string `yaml:"inline,omitempty"`

@@ -14,9 +14,9 @@ import (
 // their image. Otherwise, the image must contain all of them.
 type Artifacts struct {
 	// Mirrors are base URLs (http, https, or file for a local disk), tried in order. The value
-	// publishers refers to each project's upstream site. Under a base URL, files are stored by
-	// upstream host and path, as printed by `userdata lock --list` and saved by `wget -x`.
-	// Default: publishers.
+	// `publishers` refers to each project's upstream site. Under a base URL, files are stored by
+	// upstream host and path, as printed by `userdata lock --list` and saved by `wget -x`. Default:
+	// publishers.
 	Mirrors []string `yaml:"mirrors,omitempty"`
 	// Architectures lists the CPU architectures of the servers: amd64, arm64. Default: both.
 	Architectures []string         `yaml:"architectures,omitempty"`
@@ -64,7 +64,7 @@ func (v *validator) artifacts() {
 	a := v.Spec.Artifacts
 	for i, m := range a.Mirrors {
 		if m != Publishers {
-			v.artifactURL(index(at+".mirrors", i), m, "use publishers, or a base URL such as http://10.0.0.5/mirror")
+			v.artifactURL(index(at+".mirrors", i), m, `use "publishers" for the upstream URLs, or a base URL such as http://10.0.0.5/mirror`)
 		}
 	}
 	v.distinct(at+".mirrors", a.Mirrors)

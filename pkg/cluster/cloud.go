@@ -10,8 +10,8 @@ import (
 // CloudExternal is the one value of Kubernetes.CloudProvider.
 const CloudExternal = "external"
 
-// CloudController specifies how the cloud controller manager required by cloudProvider:
-// external is installed. Exactly one field must be set.
+// CloudController specifies how the cloud controller manager required by `cloudProvider: external`
+// is installed. Exactly one field must be set.
 type CloudController struct {
 	// Addon is the name of the add-on that contains the cloud controller manager.
 	Addon string `yaml:"addon,omitempty" example:"ccm"`

@@ -57,13 +57,13 @@ type Spec struct {
 	// ID is the cluster ID: 32 random hex digits, unique to each cluster. Servers with a different
 	// ID cannot join.
 	ID string `yaml:"id" required:"true" example:"5b0c6d1f9e2a47b88c3d4e5f60718293"`
-	// Platform is the source of server metadata (see docs/platforms.md). With static, only
-	// spec.static is used. With auto, the agent detects the platform, queries at most one service,
-	// and reports the result.
+	// Platform is the source of server metadata (see docs/platforms.md). If set to `static`, only
+	// spec.static is used. If set to `auto`, the agent detects the platform, queries at most one
+	// service, and reports the result.
 	Platform       string         `yaml:"platform" required:"true" allowed:"auto packet ec2 openstack vultr hetzner latitude nocloud cloudinit static"`
 	MetadataSource MetadataSource `yaml:"metadata,omitempty"`
-	// Static describes individual servers. With platform static, it must describe every server.
-	// With any other platform, it overrides the metadata key by key, for example to add BGP
+	// Static describes individual servers. On the `static` platform, it must describe every server.
+	// On any other platform, it overrides the metadata key by key, for example to add BGP
 	// neighbours.
 	Static   []StaticServer `yaml:"static,omitempty"`
 	Servers  Servers        `yaml:"servers"`
@@ -106,9 +106,10 @@ const (
 // for complete metadata before it reports a failure and retries.
 type MetadataSource struct {
 	// URL is the base URL of the metadata service. Each platform appends its own paths (packet:
-	// URL/metadata). Required for platform packet, because the public Equinix Metal service has
-	// been shut down. With auto, only this service is queried. Default: http://169.254.169.254, or
-	// a config drive or seed for openstack and nocloud.
+	// URL/metadata). Required for the `packet` platform, because the public Equinix Metal service
+	// has been shut down. With `platform: auto`, only this service is queried. Default:
+	// http://169.254.169.254, or a config drive or seed for the `openstack` and `nocloud`
+	// platforms.
 	URL string `yaml:"url,omitempty"`
 	// Deadline is the timeout for one round of attempts, from 10s to 1h. When it expires, the
 	// agent reports the failure in its status and retries.
@@ -119,8 +120,8 @@ type MetadataSource struct {
 	RequireBGP *bool `yaml:"requireBGP,omitempty"`
 }
 
-// StaticServer describes one server, or settings shared by all servers. Platform static
-// requires the id, hostname and addresses of each server. Other platforms require only the
+// StaticServer describes one server, or settings shared by all servers. The `static` platform
+// requires the `id`, `hostname` and `addresses` of each server. Other platforms require only the
 // fields that their metadata does not provide.
 type StaticServer struct {
 	Match StaticMatch `yaml:"match"`
@@ -182,17 +183,17 @@ type StaticNeighbor struct {
 
 // Identity configures the hardware ID that identifies a server when it votes.
 type Identity struct {
-	// Source is the source of the hardware ID: auto (the DMI UUID, falling back to the lowest
-	// permanent MAC address), mac, or metadata (the platform ID). Use mac or metadata if your
-	// mainboards have duplicate UUIDs.
+	// Source is the source of the hardware ID: `auto` (the DMI UUID, falling back to the lowest
+	// permanent MAC address), `mac`, or `metadata` (the platform ID). Use `mac` or `metadata` if
+	// your mainboards have duplicate UUIDs.
 	Source string `yaml:"source,omitempty" allowed:"auto mac metadata"`
 }
 
 // TimePolicy configures the clock check that a server must pass before GO.
 type TimePolicy struct {
-	// Require is the clock requirement. sync: the kernel reports that the clock is synchronised.
-	// peers: the clock is within 5 s of the median of a quorum. auto: sync, falling back to peers
-	// after 60 s.
+	// Require is the clock requirement. `sync` requires the kernel to report that the clock is
+	// synchronised. `peers` requires the clock to be within 5 s of the median of a quorum. `auto`
+	// starts with `sync` and falls back to `peers` after 60 s.
 	Require string `yaml:"require,omitempty" allowed:"auto sync peers"`
 }
 
@@ -231,9 +232,9 @@ type Kubernetes struct {
 	// in an etcd snapshot (see docs/operations.md). To enable encryption in a running cluster, run
 	// `bootstrap rotate encryption`.
 	EncryptSecrets bool `yaml:"encryptSecrets,omitempty"`
-	// CloudProvider sets the kubelet's --cloud-provider flag. With external, each new node is
-	// tainted until a cloud controller manager initialises it. Use cloudController to specify how
-	// the manager is installed.
+	// CloudProvider sets the kubelet's --cloud-provider flag. If set to `external`, each new node
+	// is tainted until a cloud controller manager initialises it. Use `cloudController` to specify
+	// how the manager is installed.
 	CloudProvider   string          `yaml:"cloudProvider,omitempty" allowed:"external"`
 	CloudController CloudController `yaml:"cloudController,omitempty"`
 	// Nodes are rules that assign labels and taints to nodes.
@@ -293,9 +294,9 @@ type Network struct {
 	BGP          BGP          `yaml:"bgp,omitempty"`
 	LoadBalancer LoadBalancer `yaml:"loadBalancer,omitempty"`
 	// PodNetwork is the pod network that the control planes install before any add-ons. Both
-	// flannel (udp 8472) and calico (udp 4789) use VXLAN. calico enforces NetworkPolicies, and
-	// flannel does not. With none, you install a pod network yourself, for example as an add-on.
-	// Cannot be changed after the cluster has formed. Default: none.
+	// `flannel` (UDP 8472) and `calico` (UDP 4789) use VXLAN. Only `calico` enforces
+	// NetworkPolicies. If set to `none`, you install a pod network yourself, for example as an
+	// add-on. Cannot be changed after the cluster has formed. Default: none.
 	PodNetwork string   `yaml:"podNetwork,omitempty" allowed:"flannel calico none"`
 	Firewall   Firewall `yaml:"firewall,omitempty"`
 }

@@ -16,7 +16,7 @@ type Discovery struct {
 	// so list several.
 	Static []netip.Addr `yaml:"static,omitempty"`
 	// Subnet is a range in which every address is probed: either a CIDR such as 10.99.14.0/24, or
-	// private for the server's private networks, as reported by the platform and the network
+	// `private` for the server's private networks, as reported by the platform and the network
 	// interfaces. Limited to 4,096 addresses.
 	Subnet string `yaml:"subnet,omitempty"`
 	// DNS is a DNS name whose A and AAAA records point to servers. If the name begins with an
@@ -146,7 +146,7 @@ func (v *validator) enoughDiscovery(at string, ways, static []string) {
 	case len(v.Spec.Discovery) == 0 && n > 1:
 		v.missing(at, fmt.Sprintf("required for %d servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11]", n))
 	case len(ways) > 0 && len(static) == 0 && !others && v.Spec.Join.CA == "" && n > 1:
-		v.errorf(at, "add another method, such as - subnet: private", "eip only discovers an existing cluster; founding servers cannot use it to find each other")
+		v.errorf(at, "add another method, such as - subnet: private", "the eip method only discovers an existing cluster; founding servers cannot use it to find each other")
 	case len(static) == 1 && n > 2 && !others && v.whole(at):
 		v.warnf(at, "list private addresses of more founding servers", "if %s does not boot, the other servers cannot discover each other", static[0])
 	}
@@ -159,7 +159,7 @@ func (v *validator) subnet(p, subnet string) {
 	prefix, err := netip.ParsePrefix(subnet)
 	switch {
 	case err != nil:
-		hint := "use private, or a range such as 10.99.14.0/24"
+		hint := "use subnet: private, or a range such as 10.99.14.0/24"
 		if a, err := netip.ParseAddr(subnet); err == nil && a.Is4() {
 			hint = "use " + netip.PrefixFrom(a, 24).Masked().String()
 		}

@@ -24,7 +24,7 @@ func TestDiscovery(t *testing.T) {
 			"12:6: spec.discovery[0]: combines static and dns; only one method is allowed per element (use a separate element for each: - static: …)",
 		}},
 		"no range": {"subnet: local", []string{
-			`12:15: spec.discovery[0].subnet: "local" is not a valid CIDR (use private, or a range such as 10.99.14.0/24)`,
+			`12:15: spec.discovery[0].subnet: "local" is not a valid CIDR (use subnet: private, or a range such as 10.99.14.0/24)`,
 		}},
 		"crooked range": {"subnet: 10.99.14.9/24", []string{
 			"12:15: spec.discovery[0].subnet: 10.99.14.9/24 has host bits set (use 10.99.14.0/24)",
@@ -47,7 +47,7 @@ func TestDiscovery(t *testing.T) {
 		"a password":      {"packetAPI: {url: 'https://u:p@api.example.net', project: a}", []string{token, `12:24: spec.discovery[0].packetAPI.url: "https://u:p@api.example.net" must be an http or https URL with a host and no credentials, query or fragment (for example https://api.example.net/metal/v1)`}},
 		"the token in it": {api + ", token: abc}", []string{token, "12:79: spec.discovery[0].packetAPI.token: unknown key (valid keys: url, project, tag, metro)"}},
 		"founders by the EIP": {"eip: true", []string{
-			"12:5: spec.discovery: eip only discovers an existing cluster; founding servers cannot use it to find each other (add another method, such as - subnet: private)",
+			"12:5: spec.discovery: the eip method only discovers an existing cluster; founding servers cannot use it to find each other (add another method, such as - subnet: private)",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,19 +11,19 @@ type Drain struct {
 	// Timeout is the maximum duration of a drain, from 1m to 168h. `bootstrap leave` uses its
 	// --drain-timeout flag instead. Default: 30m.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
-	// OnTimeout is the action to take when the timeout expires. retry uncordons the node and tries
-	// again later. wait keeps the node cordoned and continues draining. proceed upgrades, reboots
-	// or removes the server with the remaining pods on it, unless one of them is protected.
+	// OnTimeout is the action to take when the timeout expires. `retry` uncordons the node and
+	// tries again later. `wait` keeps the node cordoned and continues draining. `proceed` upgrades,
+	// reboots or removes the server with the remaining pods on it, unless one of them is protected.
 	// Default: retry.
 	OnTimeout string `yaml:"onTimeout,omitempty" allowed:"retry wait proceed"`
 	// RetryAfter is the delay between a timeout and the next attempt, from 1m to 168h. Default:
 	// 1h.
 	RetryAfter time.Duration `yaml:"retryAfter,omitempty"`
-	// EmptyDir is the policy for pods with an emptyDir volume. evict evicts them and deletes the
-	// volume's data. protect blocks the drain until they are gone. Default: evict.
+	// EmptyDir is the policy for pods with an emptyDir volume. `evict` evicts them and deletes the
+	// volume's data. `protect` blocks the drain until they are gone. Default: evict.
 	EmptyDir string `yaml:"emptyDir,omitempty" allowed:"evict protect"`
-	// Unmanaged is the policy for pods without a controller. evict deletes them permanently.
-	// protect blocks the drain until they are gone. Default: evict.
+	// Unmanaged is the policy for pods without a controller. `evict` deletes them permanently.
+	// `protect` blocks the drain until they are gone. Default: evict.
 	Unmanaged string `yaml:"unmanaged,omitempty" allowed:"evict protect"`
 }
 

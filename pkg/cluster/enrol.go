@@ -5,10 +5,10 @@ import "encoding/base64"
 // Enrol configures the join policy, which controls who can join after the cluster has formed
 // (see docs/joining.md).
 type Enrol struct {
-	// By selects the join policy. With secret (open), any server that has the user-data and access
-	// to the private network can join. With known (closed), a server needs known hardware, an
-	// invitation, an approval or, during the first 24 hours, an unclaimed founding server slot.
-	// Default: secret.
+	// By selects the join policy. If set to `secret` (open), any server that has the user-data and
+	// access to the private network can join. If set to `known` (closed), a server needs known
+	// hardware, an invitation, an approval or, during the first 24 hours, an unclaimed founding
+	// server slot. Default: secret.
 	By string `yaml:"by,omitempty" allowed:"secret known"`
 	// Hardware lists servers that can join without operator approval. An endorsement key, as
 	// printed by `bootstrap tpm`, must be proven by the server's TPM. A hardware ID (32 hex
@@ -30,7 +30,7 @@ func (v *validator) enrol() {
 	e := v.Spec.Servers.Enrol
 	for i, h := range e.Hardware {
 		if !isHex(h, 32) && !IsCAHash(h) {
-			v.errorf(index(at+".hardware", i), "on the server, run `bootstrap tpm` for the key, or see hw in `bootstrap status -o json` for the ID",
+			v.errorf(index(at+".hardware", i), "on the server, run `bootstrap tpm` for the key, or see the hw field in `bootstrap status -o json` for the ID",
 				"%q is neither an endorsement key (sha256: and 64 hex digits) nor a hardware ID (32 hex digits)", abbreviate(h))
 		}
 	}
@@ -41,6 +41,6 @@ func (v *validator) enrol() {
 		}
 	}
 	if e.By != EnrolKnown && len(e.Hardware) > 0 && v.fine(at+".by") {
-		v.warnf(at+".hardware", "add by: known", "has no effect while the join policy is open: anyone with the user-data can join")
+		v.warnf(at+".hardware", "set spec.servers.enrol.by: known", "has no effect while the join policy is open: anyone with the user-data can join")
 	}
 }

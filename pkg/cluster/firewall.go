@@ -9,8 +9,8 @@ import (
 // ports in spec.ports, and NodePorts. These ports remain open to private ranges (RFC 1918, RFC
 // 4193), podSubnets, and the ranges configured in this section. Other ports are not affected.
 type Firewall struct {
-	// Mode enables or disables the firewall. With auto, it is enabled if the server has a public
-	// address and its other addresses are in private ranges.
+	// Mode enables or disables the firewall. If set to `auto`, the firewall is enabled if the
+	// server has a public address and its other addresses are in private ranges.
 	Mode string `yaml:"mode,omitempty" allowed:"auto on off"`
 	// Trusted lists additional ranges that can access all protected ports. If the servers' network
 	// is not in a private range, it must be listed.
@@ -22,10 +22,10 @@ type Firewall struct {
 	// Allow opens individual protected ports, usually NodePorts, to additional ranges.
 	Allow []Opening `yaml:"allow,omitempty"`
 	// Metadata restricts access to the metadata service, which serves the user-data, including the
-	// cluster secret. With root, only processes running as root have access. By default, every
-	// process on the server has access, including hostNetwork pods, because cloud controllers
-	// require it. Other pods also have access on servers whose ports are not protected. Agents
-	// from the first release cannot read a file that sets this key.
+	// cluster secret. If set to `root`, only processes running as root have access. By default,
+	// every process on the server has access, including hostNetwork pods, because cloud controllers
+	// require it. Other pods also have access on servers whose ports are not protected. Agents from
+	// the first release cannot read a file that sets this key.
 	Metadata string `yaml:"metadata,omitempty" allowed:"root"`
 }
 

@@ -38,7 +38,7 @@ type ExtraVolume struct {
 	MountPath string `yaml:"mountPath" required:"true" example:"/etc/webhook"`
 	// ReadOnly mounts the volume read-only.
 	ReadOnly bool `yaml:"readOnly,omitempty"`
-	// PathType is the required type of hostPath. With DirectoryOrCreate and FileOrCreate, the
+	// PathType is the required type of hostPath. For `DirectoryOrCreate` and `FileOrCreate`, the
 	// kubelet creates the path if it does not exist.
 	PathType string `yaml:"pathType,omitempty" allowed:"DirectoryOrCreate Directory FileOrCreate File Socket"`
 }
@@ -118,8 +118,8 @@ type OIDC struct {
 	ClientID string `yaml:"clientID,omitempty" example:"kubernetes"`
 	// UsernameClaim is the claim to use as the user name. Default: sub.
 	UsernameClaim string `yaml:"usernameClaim,omitempty" example:"email"`
-	// UsernamePrefix is the prefix added to user names. Use - to disable the prefix. Default: the
-	// issuer followed by #, or no prefix if usernameClaim is email.
+	// UsernamePrefix is the prefix added to user names. Use "-" to disable the prefix. Default: the
+	// issuer followed by #, or no prefix if `usernameClaim` is `email`.
 	UsernamePrefix string `yaml:"usernamePrefix,omitempty" example:"\"oidc:\""`
 	// GroupsClaim is the claim to use as the user's groups. If unset, no groups are read from the
 	// token.

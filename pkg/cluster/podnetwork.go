@@ -103,7 +103,7 @@ func (v *validator) podNetwork() {
 	if s := v.Spec.Network.BGP.Services; s == ServicesCalico && v.Spec.Network.PodNetwork == PodNetworkCalico {
 		v.errorf(at, "set services: builtin, or set podNetwork: none and install Calico yourself", "muster installs Calico with BGP disabled, but network.bgp.services is calico")
 	} else if s == ServicesCalico || s == ServicesCilium {
-		v.warnf(at, "use none and install that pod network yourself, or set services: metallb", "network.bgp.services is %s, which announces Services only when it is also the pod network", s)
+		v.warnf(at, "set podNetwork: none and install that pod network yourself, or set services: metallb", "network.bgp.services is %s, which announces Services only when it is also the pod network", s)
 	}
 	for i, a := range v.Spec.Addons {
 		p := index("spec.addons", i)

@@ -109,7 +109,7 @@ func problemRows() []problemRow {
 		}},
 		{"unknown key beside the right one", good, "expect: 5", "expect: 2\n    expct: 5", []string{
 			"10:5: spec.servers.expct: unknown key (did you mean expect?)",
-			"11:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
+			"11:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"unknown key far from any", good, "platform: packet", "platform: packet\n  flavour: 3", []string{
 			"7:3: spec.flavour: unknown key (valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
@@ -132,7 +132,7 @@ func problemRows() []problemRow {
     images: [`, `mirrors: [publisher, publishers, publishers]
     images: [{name: A, urls: [http://m/a.tar, http://n/b.tar, ftp://m/a.tar]}, `, []string{
 			"15:5: spec.artifacts: no lock file found next to the cluster file, so artifacts are not pinned (run `userdata lock`)",
-			`15:15: spec.artifacts.mirrors[0]: "publisher" is not a valid http, https or file URL (use publishers, or a base URL such as http://10.0.0.5/mirror)`,
+			`15:15: spec.artifacts.mirrors[0]: "publisher" is not a valid http, https or file URL (use "publishers" for the upstream URLs, or a base URL such as http://10.0.0.5/mirror)`,
 			`15:38: spec.artifacts.mirrors[2]: "publishers" is listed twice, first as element 1 (remove it)`,
 			`16:21: spec.artifacts.images[0].name: "A" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
 			"16:47: spec.artifacts.images[0].urls[1]: must have the same file name as the first URL (rename the file to a.tar)",
@@ -219,7 +219,7 @@ func problemRows() []problemRow {
 			`3:18: metadata.name: "K8s_BGP" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
 		}},
 		{"expect too small", good, "expect: 5", "expect: 2", []string{
-			"10:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
+			"10:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"expect zero", good, "expect: 5", "expect: 0", []string{
 			"9:13: spec.servers.expect: invalid number of servers: 0 (must be between 1 and 1000; count all servers that receive this user-data, including workers)",
@@ -231,7 +231,7 @@ func problemRows() []problemRow {
 			"10:20: warning: spec.servers.controlPlanes: 4 control planes: an even number does not improve fault tolerance (3 control planes tolerate the same number of failures)",
 		}},
 		{"majority", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: majority", []string{
-			"11:13: warning: spec.servers.quorum: with majority, a single server losing its disk during cluster formation can result in two separate clusters (safe tolerates one wiped or surplus server in three)",
+			"11:13: warning: spec.servers.quorum: with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters (use quorum: safe, which tolerates one in three servers being wiped or surplus)",
 		}},
 		{"quorum", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: safest", []string{
 			`11:13: spec.servers.quorum: unsupported value "safest" (did you mean safe? allowed: safe, majority)`,
@@ -259,11 +259,11 @@ func problemRows() []problemRow {
 		}},
 		{"a pattern with a class", good, "    controlPlanes: 3", "    controlPlanes: 3\n    eligible: {hostname: \"CP[_a]?.example.*\"}", nil},
 		{"electors", good, "    controlPlanes: 3", "    controlPlanes: 3\n    electors: [12ab, 5b0c6d1f9e2a47b88c3d4e5f60718293, 5b0c6d1f9e2a47b88c3d4e5f60718293]", []string{
-			"11:16: spec.servers.electors[0]: \"12ab\" is not a valid hardware ID: must be 32 lower-case hex digits (see hw in `bootstrap status -o json` on the server)",
+			"11:16: spec.servers.electors[0]: \"12ab\" is not a valid hardware ID: must be 32 lower-case hex digits (see the hw field in `bootstrap status -o json` on the server)",
 			`11:56: spec.servers.electors[2]: "5b0c6d1f9e2a47b88c3d4e5f60718293" is listed twice, first as element 1 (remove it)`,
 		}},
 		{"join", good, "  discovery:", "  join: {ca: sha256:E3B0, token: x}\n  discovery:", []string{
-			"11:14: spec.join.ca: \"sha256:E3B0\" is not a valid CA hash (must be sha256: followed by 64 lower-case hex digits; see caHash in `bootstrap status -o json` on any server in the cluster)",
+			"11:14: spec.join.ca: \"sha256:E3B0\" is not a valid CA hash (must be sha256: followed by 64 lower-case hex digits; see the caHash field in `bootstrap status -o json` on any server in the cluster)",
 			"11:27: spec.join.token: unknown key (valid keys: ca, invitation)",
 		}},
 		{"join without a hash", good, "  discovery:", "  join:\n  discovery:", []string{
@@ -283,10 +283,10 @@ func problemRows() []problemRow {
 			`7:48: spec.metadata.deadline: "5" is not a valid duration (use a number with a unit: 90s, 5m, 1h30m)`,
 		}},
 		{"a server is replaced too early", good, "expect: 5", "expect: 5\n    replace: {by: auto, after: 5s}", []string{
-			"10:32: spec.servers.replace.after: 5s is out of range: gossip needs a minute to confirm that a server is down, and over a day is impractical (must be between 1m and 24h; the default is 10m)",
+			"10:32: spec.servers.replace.after: 5s is out of range (must be between 1m and 24h, because gossip needs a minute to confirm that a server is down; the default is 10m)",
 		}},
 		{"deadline", good, `{url: "http://169.254.169.254"}`, `{url: "http://169.254.169.254", deadline: 1s}`, []string{
-			"7:55: spec.metadata.deadline: 1s is out of range: it must allow for a slow service and still detect an unavailable one (must be between 10s and 1h; the default is 5m)",
+			"7:55: spec.metadata.deadline: 1s is out of range (must be between 10s and 1h; the default is 5m)",
 		}},
 		{"discovery absent", good, "  discovery:\n    - static: [10.99.14.9, 10.99.14.11]\n", "", []string{
 			"4:1: spec.discovery: is missing (required for 5 servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11])",
@@ -373,10 +373,10 @@ func problemRows() []problemRow {
 			"15:15: spec.kubernetes.endpoint: 147.75.194.92 is not announced because it is not in network.elasticIPs (add {address: 147.75.194.92/32, on: control-planes} to network.elasticIPs; for an external load balancer or other externally managed address, use {address: 147.75.194.92:6443, external: true})",
 		}},
 		{"endpoint with the speaker off", good, "  network:", "  network:\n    bgp: {controlPlane: none}", []string{
-			"19:25: spec.network.bgp.controlPlane: no speaker is configured to announce the endpoint 147.75.194.92 (use builtin or kube-vip, or set the endpoint to {address: 147.75.194.92:6443, external: true})",
+			"19:25: spec.network.bgp.controlPlane: no speaker is configured to announce the endpoint 147.75.194.92 (set controlPlane: builtin or kube-vip, or set the endpoint to {address: 147.75.194.92:6443, external: true})",
 		}},
 		{"speaker without an EIP", staticFile, "  kubernetes:", "  network: {bgp: {controlPlane: builtin}}\n  kubernetes:", []string{
-			"16:33: spec.network.bgp.controlPlane: the built-in speaker has no Elastic IPs to announce (list the addresses in network.elasticIPs, or use none)",
+			"16:33: spec.network.bgp.controlPlane: the built-in speaker has no Elastic IPs to announce (list the addresses in network.elasticIPs, or set controlPlane: none)",
 		}},
 		{"endpoint port", good, "92:6443", "92:8443", []string{
 			"15:15: spec.kubernetes.endpoint: invalid port 8443: the API servers listen on 6443, and Elastic IPs do not translate ports (use 147.75.194.92:6443)",
@@ -464,18 +464,18 @@ func problemRows() []problemRow {
 			"9:59: spec.static[0].addresses: cannot be set in an entry that matches all servers (move it to a separate entry for that server)",
 		}},
 		{"ec2 tells no neighbours", good, "platform: packet", "platform: ec2", []string{
-			"4:1: spec.static: is missing (platform ec2 does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none)",
+			"4:1: spec.static: is missing (the ec2 platform does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none)",
 		}},
 		{"auto needs no url", good, "  platform: packet\n  metadata: {url: \"http://169.254.169.254\"}\n", "  platform: auto\n", nil},
 		{"cloudinit reads a file", good, "platform: packet", "platform: cloudinit", []string{
-			"7:19: spec.metadata.url: is not used by platform cloudinit, which reads a file (remove it, or set platform to the one served at this URL)",
+			"7:19: spec.metadata.url: is not used with platform: cloudinit, which reads a file (remove it, or set platform to match the metadata service at this URL)",
 		}},
 		{"static, nothing said", staticFile, "      id: one\n      hostname: cp1\n", "", []string{
 			"9:7: spec.static[0].hostname: is missing (for example hostname: cp1)",
 			"9:7: spec.static[0].id: is missing (for example id: rack1-u7)",
 		}},
 		{"static, metadata", staticFile, "  platform: static", "  platform: static\n  metadata: {url: http://x}", []string{
-			"7:13: spec.metadata: is not used by platform static (remove it, or set platform: packet)",
+			"7:13: spec.metadata: is not used with platform: static (remove it, or set platform: packet)",
 		}},
 		{"static, too few", staticFile, "expect: 1, controlPlanes: 1", "expect: 2, controlPlanes: 1", []string{
 			"4:1: spec.discovery: is missing (required for 2 servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11])",
@@ -523,7 +523,7 @@ func problemRows() []problemRow {
 			"21:19: spec.network.elasticIPs[1].address: Elastic IP 147.75.194.92 overlaps Elastic IP 147.75.194.92, defined on line 20 (use addresses that do not overlap)",
 		}},
 		{"static, no neighbours", staticFile, "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2}\n", "  network: {elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]}\n", []string{
-			"9:5: spec.static: no server has a BGP neighbour to announce the Elastic IPs to (add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none)",
+			"9:5: spec.static: cannot announce the Elastic IPs: no server has a BGP neighbour (add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none)",
 		}},
 		{"no speaker of that name", good, "  network:", "  network:\n    bgp: {controlPlane: kubevip, services: metalb}", []string{
 			`19:25: spec.network.bgp.controlPlane: unsupported value "kubevip" (did you mean kube-vip? allowed: builtin, kube-vip, none)`,
@@ -532,10 +532,10 @@ func problemRows() []problemRow {
 		{"kube-vip", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip}", nil},
 		{"kube-vip without an EIP", staticFile, "  kubernetes:", "  network: {bgp: {controlPlane: kube-vip}}\n  kubernetes:", []string{
 			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
-			"16:33: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
+			"16:33: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip and an endpoint of others", good, "    endpoint: 147.75.194.92:6443\n    podSubnets: [172.16.0.0/12]\n    serviceSubnets: [192.168.0.0/16]\n  network:\n", "    endpoint: {address: 'api.example.net:6443', external: true}\n  network:\n    bgp: {controlPlane: kube-vip}\n", []string{
-			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
+			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip and two EIPs", good, "    elasticIPs:\n", "    bgp: {controlPlane: kube-vip}\n    elasticIPs:\n      - {address: 147.75.194.93/32, on: control-planes}\n", []string{
 			"22:9: spec.network.elasticIPs[1]: kube-vip can announce only one address, but 2 are configured (keep only the endpoint's address, or set network.bgp.controlPlane: builtin, which announces all of them)",
@@ -554,11 +554,11 @@ func problemRows() []problemRow {
 		}},
 		{"kube-vip with a digest", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip, kubeVIP: {image: 'ghcr.io/kube-vip/kube-vip:v1.2.0@sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855'}}", nil},
 		{"image of kube-vip without kube-vip", good, "  network:", "  network:\n    bgp: {kubeVIP: {image: ghcr.io/kube-vip/kube-vip:v1.2.3}}", []string{
-			"19:20: spec.network.bgp.kubeVIP: requires controlPlane: kube-vip, but controlPlane is builtin (remove it, or set controlPlane: kube-vip)",
+			"19:20: spec.network.bgp.kubeVIP: requires controlPlane: kube-vip, but controlPlane is set to builtin (remove it, or set controlPlane: kube-vip)",
 		}},
 		{"kube-vip and a password that it cannot read", staticFile, "md5: hunter2}\n", "md5: 'hunter:2'}\n  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n", []string{
 			"15:92: spec.static[0].bgpNeighbors[0].md5: the password contains a colon or a comma, which kube-vip cannot parse (change it on both ends, or set network.bgp.controlPlane: builtin)",
-			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none)",
+			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip shows the password", staticFile, "  kubernetes: {version: v1.37.0}\n", "  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n  kubernetes: {version: v1.37.0, endpoint: '147.75.194.92:6443'}\n", []string{
 			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
@@ -574,7 +574,7 @@ func problemRows() []problemRow {
 			"19:27: spec.network.loadBalancer.pools: no speaker is configured to assign and announce these addresses (set network.bgp.services: builtin, or remove the pools)",
 		}},
 		{"namespace without services", good, "  network:", "  network:\n    bgp: {namespace: metallb-system}", []string{
-			"19:22: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but services is none (remove it, or set services: metallb, calico or cilium)",
+			"19:22: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but network.bgp.services is set to none (remove it, or set services: metallb, calico or cilium)",
 		}},
 		{"services where every server is a control plane", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", []string{
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
@@ -611,14 +611,14 @@ func problemRows() []problemRow {
 		}},
 		{"pools without a neighbour of the family", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29, 2604:1380:1::/64]}]}\n  kubernetes:", []string{
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
-			"18:66: spec.network.loadBalancer.pools[0].addresses[1]: no server has an IPv6 neighbour to announce 2604:1380:1::/64 to (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
+			"18:66: spec.network.loadBalancer.pools[0].addresses[1]: cannot announce 2604:1380:1::/64: no server has an IPv6 neighbour (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
 		}},
 		{"services without any neighbour", staticFile, "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2}\n", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n", []string{
-			"9:5: spec.static: no server has a BGP neighbour to announce the pools to (add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none)",
+			"9:5: spec.static: cannot announce the pools: no server has a BGP neighbour (add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none)",
 			"15:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"EIP without a neighbour of the family", staticFile, "  kubernetes:", "  network: {elasticIPs: [{address: '2604:1380:1::92/128', on: control-planes}]}\n  kubernetes:", []string{
-			"16:36: spec.network.elasticIPs[0].address: no server has an IPv6 neighbour to announce 2604:1380:1::92/128 to (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
+			"16:36: spec.network.elasticIPs[0].address: cannot announce 2604:1380:1::92/128: no server has an IPv6 neighbour (add an entry with IPv6 peerIPs to bgpNeighbors on the servers that announce it)",
 		}},
 		{"firewall", good, "  network:", "  network:\n    firewall: {mode: on, trusted: [198.18.0.0/15], apiServerFrom: [185.1.2.0/24, '2a02::/16'], allow: [{port: 30443, from: [0.0.0.0/0, '::/0']}, {port: 30000, through: 32767, from: [185.1.2.3/32]}, {port: 9760, from: [185.1.2.3/32]}, {port: 2379, through: 2380, from: [185.1.2.3/32]}]}", nil},
 		{"firewall off", good, "  network:", "  network:\n    firewall: {mode: off}", nil},

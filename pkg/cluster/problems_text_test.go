@@ -176,7 +176,7 @@ func TestProblemsOfText(t *testing.T) {
 			`17:22: spec.kubernetes.serviceSubnets[0]: "192.168.0.0/255.255.0.0" is not a valid CIDR (use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56)`,
 		}},
 		{"more control planes than servers", strings.Replace(good, "expect: 5", "expect: 1", 1), []string{
-			"10:20: spec.servers.controlPlanes: 3 control planes, but only 1 server is expected (expect counts control planes and workers: raise it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
+			"10:20: spec.servers.controlPlanes: 3 control planes, but only 1 server is expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"octal", strings.Replace(good, "expect: 5", "expect: 0o5", 1), []string{
 			`9:13: spec.servers.expect: "0o5" must be an integer between 0 and 2147483647 (use decimal digits)`,

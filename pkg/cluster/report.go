@@ -4,9 +4,9 @@ import (
 	"net/url"
 )
 
-// Report configures progress reporting. At each phase, a server sends a POST request such as
-// {"state": "running", "code": 1002, "message": "k8s-bgp/cp1: roll-call"}. Delivery is best
-// effort and never blocks the server.
+// Report configures progress reporting. When a server enters a new phase, it sends an HTTP POST
+// request with a JSON body such as `{"state": "running", "code": 1002, "message": "k8s-bgp/cp1:
+// roll-call"}`. Reports are sent on a best-effort basis and never block the server.
 type Report struct {
 	// UserState enables reporting to the platform, if its metadata provides a user_state_url. The
 	// phone-home URL is never called. Default: true.

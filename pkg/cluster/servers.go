@@ -13,12 +13,12 @@ type Servers struct {
 	ControlPlanes int      `yaml:"controlPlanes" required:"true" example:"3"`
 	Eligible      Eligible `yaml:"eligible,omitempty"`
 	// Workloads selects the nodes that run workloads and receive load balancer traffic for
-	// Services: only workers, or all servers. Use all if every server is a control plane. Default:
-	// workers.
+	// Services: only workers, or all servers. Use `all` if every server is a control plane.
+	// Default: workers.
 	Workloads string `yaml:"workloads,omitempty" allowed:"workers all"`
-	// Quorum determines how many of the N servers must be reachable and agree before the cluster
-	// is created: safe = N - (N-1)/3, majority = N/2 + 1. With majority, a single server losing
-	// its disk during cluster formation can result in two separate clusters.
+	// Quorum determines how many of the N servers must be reachable and agree before the cluster is
+	// created: N - (N-1)/3 for `safe`, or N/2 + 1 for `majority`. With `majority`, a single server
+	// losing its disk during cluster formation can result in two separate clusters.
 	Quorum string `yaml:"quorum,omitempty" allowed:"safe majority"`
 	// Electors lists the hardware IDs (32 hex digits) of the voting servers. If set, only these
 	// servers vote and N is the length of the list, so a server that received the user-data by
@@ -31,9 +31,10 @@ type Servers struct {
 // Replace configures how a reinstalled server with the same hardware, name and address
 // replaces its previous instance.
 type Replace struct {
-	// By determines who approves the replacement. With auto, the control planes approve it once
-	// the previous instance has been unreachable for the duration in `after` and all other etcd
-	// members are healthy. With operator, an operator must run `bootstrap replace`. Default: auto.
+	// By determines who approves the replacement. If set to `auto`, the control planes approve it
+	// once the previous instance has been unreachable for the duration in `after` and all other
+	// etcd members are healthy. If set to `operator`, an operator must run `bootstrap replace`.
+	// Default: auto.
 	By string `yaml:"by,omitempty" allowed:"auto operator"`
 	// After is how long the previous instance must be unreachable, from 1m to 24h. Set it longer
 	// than your servers take to reboot. The delay protects against a hardware ID that two servers
@@ -48,9 +49,8 @@ const (
 	ReplaceOperator = "operator"
 )
 
-// Join marks the user-data as joining user-data for an existing cluster. A joining server
-// never votes and does not count towards servers.expect. Added by `userdata render --join --ca
-// HASH`.
+// Join configures servers to join an existing cluster. A joining server never votes and does not
+// count towards servers.expect. Added by `userdata render --join --ca HASH`.
 type Join struct {
 	// CA is the hash of the cluster CA's public key, in kubeadm's format. The server only joins a
 	// cluster with this CA. `bootstrap status -o json` shows it as caHash.
@@ -72,7 +72,7 @@ type Eligible struct {
 	// List is a case-insensitive list of node names. cp1 also matches cp1.example.net, and vice
 	// versa, unless the match is ambiguous.
 	List []string `yaml:"list,omitempty"`
-	// All makes every server eligible. Equivalent to leaving eligible empty.
+	// All makes every server eligible. Equivalent to leaving `eligible` empty.
 	All bool `yaml:"all,omitempty"`
 	// None makes this server ineligible. Only valid in user-data for a single server. Set by
 	// `userdata render --role worker`.

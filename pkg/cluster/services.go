@@ -10,18 +10,18 @@ import (
 // the sessions.
 type BGP struct {
 	// ControlPlane is the speaker that announces the control plane's Elastic IPs: the built-in
-	// speaker, kube-vip as a static pod, or none. Default: builtin if any Elastic IPs are
+	// speaker, kube-vip as a static pod, or none. Default: `builtin` if any Elastic IPs are
 	// configured.
 	ControlPlane string  `yaml:"controlPlane,omitempty" allowed:"builtin kube-vip none"`
 	KubeVIP      KubeVIP `yaml:"kubeVIP,omitempty"`
 	// Services is the speaker that assigns and announces addresses for Services of type
-	// LoadBalancer: muster (builtin), or a speaker that you install. To print the configuration
+	// LoadBalancer: muster (`builtin`), or a speaker that you install. To print the configuration
 	// for that speaker, run `bootstrap net render` on a server.
 	Services string `yaml:"services,omitempty" allowed:"none builtin metallb calico cilium"`
 	// MaxPrefixes is the number of addresses per address family, including Elastic IPs, that a
-	// router accepts from one server. With services: builtin, muster assigns no addresses beyond
-	// this limit. Default: 10 on platform packet, whose routers close the session when the limit
-	// is exceeded; otherwise unlimited.
+	// router accepts from one server. With `services: builtin`, muster assigns no addresses beyond
+	// this limit. Default: 10 on the `packet` platform, whose routers close the session when the
+	// limit is exceeded; otherwise unlimited.
 	MaxPrefixes int `yaml:"maxPrefixes,omitempty" example:"10"`
 	// Namespace is the namespace in which the Service speaker that you install runs and reads its
 	// passwords. Default: metallb-system for MetalLB, calico-system for Calico, kube-system for
@@ -29,7 +29,7 @@ type BGP struct {
 	Namespace string `yaml:"namespace,omitempty"`
 }
 
-// KubeVIP configures kube-vip. Only used with controlPlane: kube-vip.
+// KubeVIP configures kube-vip. Only used with `controlPlane: kube-vip`.
 type KubeVIP struct {
 	// Image is the kube-vip image, with a tag and an optional digest. Must be v1.2.0 or later,
 	// because earlier versions keep announcing while the API server is unhealthy. Default:
@@ -39,9 +39,10 @@ type KubeVIP struct {
 
 // LoadBalancer configures address assignment for Services of type LoadBalancer.
 type LoadBalancer struct {
-	// Class selects the Services that muster handles with services: builtin. With any, it handles
-	// Services that have no class or have spec.loadBalancerClass muster.dev/bgp. With own, it
-	// handles only the latter, so that another load balancer can handle the rest. Default: any.
+	// Class selects the Services that muster handles when `bgp.services` is `builtin`. If set to
+	// `any`, it handles Services that have no class or have spec.loadBalancerClass muster.dev/bgp.
+	// If set to `own`, it handles only the latter, so that another load balancer can handle the
+	// rest. Default: any.
 	Class string `yaml:"class,omitempty" allowed:"any own"`
 	// Pools are the address pools to assign from. The speaker in bgp.services announces the
 	// addresses.
@@ -59,7 +60,7 @@ type Pool struct {
 	// Manual reserves the pool for Services that explicitly request it or one of its addresses.
 	Manual bool `yaml:"manual,omitempty"`
 	// Retired stops new assignments from the pool. Addresses in use are still announced. Requires
-	// services: builtin. Remove the pool once no Service uses it.
+	// `services: builtin`. Remove the pool once no Service uses it.
 	Retired bool `yaml:"retired,omitempty"`
 }
 

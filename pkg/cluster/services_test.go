@@ -19,12 +19,12 @@ func TestOwnServices(t *testing.T) {
 			"18:3: spec.network.loadBalancer.pools: is missing (network.bgp.services: builtin requires at least one pool, for example pools: [{name: public, addresses: [147.75.40.8/29]}])",
 		}},
 		{"a namespace", "    bgp: {services: builtin, namespace: x}\n" + pools, []string{
-			"19:41: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but services is builtin (remove it, or set services: metallb, calico or cilium)",
+			"19:41: spec.network.bgp.namespace: only applies to a speaker that you install yourself, but network.bgp.services is set to builtin (remove it, or set services: metallb, calico or cilium)",
 		}},
 		{"for another speaker", "    bgp: {services: metallb, maxPrefixes: 5}\n    loadBalancer: {class: any, pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n", []string{
-			"19:43: spec.network.bgp.maxPrefixes: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
-			"20:27: spec.network.loadBalancer.class: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
-			"20:88: spec.network.loadBalancer.pools[0].retired: requires services: builtin, but services is metallb (remove it, or set network.bgp.services: builtin)",
+			"19:43: spec.network.bgp.maxPrefixes: requires services: builtin, but network.bgp.services is set to metallb (remove it, or set network.bgp.services: builtin)",
+			"20:27: spec.network.loadBalancer.class: requires services: builtin, but network.bgp.services is set to metallb (remove it, or set network.bgp.services: builtin)",
+			"20:88: spec.network.loadBalancer.pools[0].retired: requires services: builtin, but network.bgp.services is set to metallb (remove it, or set network.bgp.services: builtin)",
 		}},
 		{"every pool is retired", "    bgp: {services: builtin}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29], retired: true}]}\n", []string{
 			"20:27: warning: spec.network.loadBalancer.pools: new Services cannot be assigned an address: every pool is retired (add a pool that is not retired)",

@@ -43,7 +43,7 @@ type S3 struct {
 	Region string `yaml:"region,omitempty" example:"eu-central-1"`
 	// AccessKeyID is the access key ID.
 	AccessKeyID string `yaml:"accessKeyID,omitempty" example:"muster-backups"`
-	// SecretAccessKey is the secret access key. To keep it out of the user-data, use secretName
+	// SecretAccessKey is the secret access key. To keep it out of the user-data, use `secretName`
 	// instead.
 	SecretAccessKey Secret `yaml:"secretAccessKey,omitempty"`
 	// SecretName is the name of a Secret in kube-system with the keys accessKeyID and

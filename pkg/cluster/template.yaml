@@ -15,7 +15,7 @@ kind: Cluster
 metadata:
   name: @NAME@
 spec:
-  # Random and unique to each cluster. Servers with a different id cannot join.
+  # Random and unique to each cluster. Servers with a different ID cannot join.
   id: "@ID@"
 
   # The source of each server's name and addresses. packet: Packet / Equinix Metal metadata at
@@ -62,7 +62,7 @@ spec:
 
   network:
     # The pod network that the control planes install. flannel does not enforce NetworkPolicies; if you need
-    # them, use calico, or use none and install your own. Cannot be changed after the cluster has formed.
+    # them, use "calico", or use "none" and install your own. Cannot be changed after the cluster has formed.
     podNetwork: flannel
     # Addresses that servers announce to their routers over BGP.
     elasticIPs:

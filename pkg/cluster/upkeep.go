@@ -9,9 +9,9 @@ type Upkeep struct {
 	Window []Window `yaml:"window,omitempty"`
 	// Paused closes the maintenance window, so that no new operations start.
 	Paused bool `yaml:"paused,omitempty"`
-	// Reboots is the policy for reboots that the operating system requires. With required, muster
-	// drains and reboots the servers in a rolling fashion. With never, you reboot them manually.
-	// Default: never.
+	// Reboots is the policy for reboots that the operating system requires. If set to `required`,
+	// muster drains and reboots the servers in a rolling fashion. If set to `never`, you reboot
+	// them manually. Default: never.
 	Reboots string `yaml:"reboots,omitempty" allowed:"never required"`
 	// MaxUnavailable is the maximum number of workers that are upgraded or rebooted concurrently:
 	// a number, or a percentage of all workers (rounded down, with a minimum of one). Control

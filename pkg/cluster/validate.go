@@ -89,7 +89,7 @@ func (v *validator) secret(server bool) {
 	case err != nil:
 		v.errorf("acceptSecret", "remove it, and run bootstrap rotate accept again", "%v", err)
 	case v.AcceptSecret == v.Secret:
-		v.errorf("acceptSecret", "remove it", "must differ from secret")
+		v.errorf("acceptSecret", "remove it", "must differ from the cluster secret")
 	}
 	_, token := v.values["apiToken"]
 	switch wanted := len(v.Spec.PacketAPIs()) > 0; {
@@ -117,7 +117,7 @@ func (v *validator) servers() {
 	case k < 1:
 		v.errorf(planes, "use 1, or 3 to tolerate one failure", "invalid number of control planes: %d", k)
 	case hasN && n >= 1 && k > n && !v.formed && v.fine(expect):
-		v.errorf(planes, fmt.Sprintf("expect counts control planes and workers: raise it to at least %d, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`", k), "%d control planes, but only %s expected", k, are(n, "server"))
+		v.errorf(planes, fmt.Sprintf("spec.servers.expect includes control planes and workers: increase it to at least %d, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`", k), "%d control planes, but only %s expected", k, are(n, "server"))
 	case k == 2:
 		v.errorf(planes, "use 1, or 3 to tolerate one failure", "2 control planes are less reliable than 1: etcd loses quorum if either fails")
 	case k > 7:
@@ -126,10 +126,10 @@ func (v *validator) servers() {
 		v.warnf(planes, fmt.Sprintf("%d control planes tolerate the same number of failures", k-1), "%d control planes: an even number does not improve fault tolerance", k)
 	}
 	if after := v.Spec.Servers.Replace.After; after != 0 && (after < time.Minute || after > 24*time.Hour) {
-		v.errorf("spec.servers.replace.after", "must be between 1m and 24h; the default is 10m", "%s is out of range: gossip needs a minute to confirm that a server is down, and over a day is impractical", after)
+		v.errorf("spec.servers.replace.after", "must be between 1m and 24h, because gossip needs a minute to confirm that a server is down; the default is 10m", "%s is out of range", after)
 	}
 	if v.Spec.Servers.Quorum == QuorumMajority {
-		v.warnf("spec.servers.quorum", "safe tolerates one wiped or surplus server in three", "with majority, a single server losing its disk during cluster formation can result in two separate clusters")
+		v.warnf("spec.servers.quorum", "use quorum: safe, which tolerates one in three servers being wiped or surplus", "with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters")
 	}
 }
 
@@ -169,7 +169,7 @@ func (v *validator) electors() {
 	const at = "spec.servers.electors"
 	for i, id := range v.Spec.Servers.Electors {
 		if !isHex(id, 32) {
-			v.errorf(index(at, i), "see hw in `bootstrap status -o json` on the server", "%q is not a valid hardware ID: must be 32 lower-case hex digits", abbreviate(id))
+			v.errorf(index(at, i), "see the hw field in `bootstrap status -o json` on the server", "%q is not a valid hardware ID: must be 32 lower-case hex digits", abbreviate(id))
 		}
 	}
 	v.distinct(at, v.Spec.Servers.Electors)
@@ -185,7 +185,7 @@ func (v *validator) join() {
 	}
 }
 
-const caHashHint = "must be sha256: followed by 64 lower-case hex digits; see caHash in `bootstrap status -o json` on any server in the cluster"
+const caHashHint = "must be sha256: followed by 64 lower-case hex digits; see the caHash field in `bootstrap status -o json` on any server in the cluster"
 
 // IsCAHash says that s is the hash of a CA's public key as kubeadm writes it.
 func IsCAHash(s string) bool {
@@ -198,12 +198,12 @@ func (v *validator) source() {
 	m := v.Spec.MetadataSource
 	if v.Spec.Platform == PlatformStatic {
 		if _, ok := v.values[at]; ok {
-			v.errorf(at, "remove it, or set platform: packet", "is not used by platform static")
+			v.errorf(at, "remove it, or set platform: packet", "is not used with platform: static")
 		}
 		return
 	}
 	if m.URL != "" && v.Spec.Platform == PlatformCloudInit {
-		v.errorf(at+".url", "remove it, or set platform to the one served at this URL", "is not used by platform cloudinit, which reads a file")
+		v.errorf(at+".url", "remove it, or set platform to match the metadata service at this URL", "is not used with platform: cloudinit, which reads a file")
 	}
 	if m.URL == "" && v.Spec.Platform == PlatformPacket {
 		v.missing(at+".url", "set the base URL of your metadata service, such as url: http://169.254.169.254; servers read URL/metadata")
@@ -218,7 +218,7 @@ func (v *validator) source() {
 		}
 	}
 	if m.Deadline != 0 && (m.Deadline < 10*time.Second || m.Deadline > time.Hour) {
-		v.errorf(at+".deadline", "must be between 10s and 1h; the default is 5m", "%s is out of range: it must allow for a slow service and still detect an unavailable one", m.Deadline)
+		v.errorf(at+".deadline", "must be between 10s and 1h; the default is 5m", "%s is out of range", m.Deadline)
 	}
 }
 

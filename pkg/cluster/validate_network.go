@@ -96,7 +96,7 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 		known = append(known, e.Address.Addr().String())
 		if e.Address.Addr() == a {
 			if v.Spec.Network.BGP.ControlPlane == SpeakerNone {
-				v.errorf("spec.network.bgp.controlPlane", "use builtin or kube-vip, or set the endpoint to {address: "+net.JoinHostPort(host, "6443")+", external: true}", "no speaker is configured to announce the endpoint %s", host)
+				v.errorf("spec.network.bgp.controlPlane", "set controlPlane: builtin or kube-vip, or set the endpoint to {address: "+net.JoinHostPort(host, "6443")+", external: true}", "no speaker is configured to announce the endpoint %s", host)
 			}
 			return
 		}
@@ -132,7 +132,7 @@ func (v *validator) network() {
 		v.example(p, a)
 	}
 	if _, given := v.values["spec.network.bgp.controlPlane"]; given && v.Spec.Network.BGP.ControlPlane == SpeakerBuiltin && len(v.Spec.Network.ElasticIPs) == 0 && v.fine(at) {
-		v.errorf("spec.network.bgp.controlPlane", "list the addresses in network.elasticIPs, or use none", "the built-in speaker has no Elastic IPs to announce")
+		v.errorf("spec.network.bgp.controlPlane", "list the addresses in network.elasticIPs, or set controlPlane: none", "the built-in speaker has no Elastic IPs to announce")
 	}
 }
 

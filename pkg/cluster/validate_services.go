@@ -21,12 +21,12 @@ func (v *validator) kubeVIP() {
 	bgp := v.Spec.Network.BGP
 	if bgp.ControlPlane != SpeakerKubeVIP {
 		if bgp.KubeVIP.Image != "" {
-			v.errorf("spec.network.bgp.kubeVIP", "remove it, or set controlPlane: kube-vip", "requires controlPlane: kube-vip, but controlPlane is %s", bgp.ControlPlane)
+			v.errorf("spec.network.bgp.kubeVIP", "remove it, or set controlPlane: kube-vip", "requires controlPlane: kube-vip, but controlPlane is set to %s", bgp.ControlPlane)
 		}
 		return
 	}
 	if e := v.Spec.Kubernetes.Endpoint; e.External || e.Address == "" && v.fine("spec.kubernetes.endpoint") {
-		v.errorf(at, "set kubernetes.endpoint to an Elastic IP, as IP:6443; or use none", "kube-vip requires the endpoint to be an Elastic IP")
+		v.errorf(at, "set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none", "kube-vip requires the endpoint to be an Elastic IP")
 	}
 	if n := len(v.Spec.Network.ElasticIPs); n > 1 {
 		v.errorf("spec.network.elasticIPs[1]", "keep only the endpoint's address, or set network.bgp.controlPlane: builtin, which announces all of them", "kube-vip can announce only one address, but %d are configured", n)
@@ -70,7 +70,7 @@ func (v *validator) services() {
 	v.name(bgpAt+".namespace", bgp.Namespace)
 	switch {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
-		v.errorf(bgpAt+".namespace", "remove it, or set services: metallb, calico or cilium", "only applies to a speaker that you install yourself, but services is %s", bgp.Services)
+		v.errorf(bgpAt+".namespace", "remove it, or set services: metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
 	case bgp.Services == ServicesNone && len(pools) > 0:
 		v.errorf(at, "set network.bgp.services: builtin, or remove the pools", "no speaker is configured to assign and announce these addresses")
 	case bgp.Services != ServicesNone && len(pools) == 0:
@@ -112,7 +112,7 @@ func (v *validator) ownServices() {
 	bgp, lb := v.Spec.Network.BGP, v.Spec.Network.LoadBalancer
 	only := func(path string, given bool) {
 		if given && bgp.Services != ServicesBuiltin {
-			v.errorf(path, "remove it, or set network.bgp.services: builtin", "requires services: builtin, but services is %s", bgp.Services)
+			v.errorf(path, "remove it, or set network.bgp.services: builtin", "requires services: builtin, but network.bgp.services is set to %s", bgp.Services)
 		}
 	}
 	_, limited := v.values[limitAt]

@@ -68,7 +68,7 @@ func (v *validator) describesAll(at string, servers []StaticServer, server bool)
 		}
 	}
 	if expect := v.Spec.Servers.Expect; n == 0 {
-		v.missing(at, "platform static requires an entry for every server, for example - {match: {hostname: cp1}, id: cp1, hostname: cp1, addresses: [{address: 10.99.14.9/31, gateway: 10.99.14.8}]}")
+		v.missing(at, "the static platform requires an entry for every server, for example - {match: {hostname: cp1}, id: cp1, hostname: cp1, addresses: [{address: 10.99.14.9/31, gateway: 10.99.14.8}]}")
 	} else if n < expect && v.fine("spec.servers.expect") && !server && !v.formed {
 		v.errorf(at, "add an entry for every server that receives this user-data", "describes %s, but %s expected", count(n, "server"), are(expect, "server"))
 	} else if !server {
@@ -127,20 +127,20 @@ func (v *validator) someNeighbor(servers []StaticServer) {
 	bgp := v.Spec.Network.BGP
 	if platform := v.Spec.Platform; platform != PlatformStatic {
 		if require := v.Spec.MetadataSource.RequireBGP; len(families) == 0 && slices.Contains(tellsNoBGP, platform) && require != nil && *require {
-			v.missing("spec.static", "platform "+platform+" does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none")
+			v.missing("spec.static", "the "+platform+" platform does not report BGP neighbours; add - {match: {all: true}, bgpNeighbors: [{customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], multihop: true}]}, or set network.bgp.controlPlane: none")
 		}
 		return // the platform may tell more
 	}
 	switch {
 	case len(servers) == 0 || len(families) > 0:
 	case bgp.HoldsControlPlanes():
-		v.errorf("spec.static", "add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none", "no server has a BGP neighbour to announce the Elastic IPs to")
+		v.errorf("spec.static", "add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none", "cannot announce the Elastic IPs: no server has a BGP neighbour")
 	case bgp.Services != ServicesNone:
-		v.errorf("spec.static", "add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none", "no server has a BGP neighbour to announce the pools to")
+		v.errorf("spec.static", "add bgpNeighbors to the servers that announce Services, or set network.bgp.services: none", "cannot announce the pools: no server has a BGP neighbour")
 	}
 	reach := func(path string, a netip.Prefix) {
 		if f := familyOf(a.Addr()); len(servers) > 0 && len(families) > 0 && a.IsValid() && !families[f] {
-			v.errorf(path, fmt.Sprintf("add an entry with IPv%d peerIPs to bgpNeighbors on the servers that announce it", f), "no server has an IPv%d neighbour to announce %s to", f, a)
+			v.errorf(path, fmt.Sprintf("add an entry with IPv%d peerIPs to bgpNeighbors on the servers that announce it", f), "cannot announce %s: no server has an IPv%d neighbour", a, f)
 		}
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {

@@ -60,18 +60,18 @@ func HW(source string, h Hardware, metadataID string) (string, error) {
 		}
 		mac, macErr := lowestMAC(h.MACs)
 		if macErr != nil {
-			return "", fmt.Errorf("no hardware identity: %w, and %w; set spec.identity.source: metadata", uuidErr, macErr)
+			return "", fmt.Errorf("cannot determine the hardware ID: %w, and %w; set spec.identity.source: metadata", uuidErr, macErr)
 		}
 		return hashID("mac", mac), nil
 	case SourceMAC:
 		mac, err := lowestMAC(h.MACs)
 		if err != nil {
-			return "", fmt.Errorf("no hardware identity from spec.identity.source: mac: %w; set it to auto on all servers", err)
+			return "", fmt.Errorf("cannot determine the hardware ID (spec.identity.source: mac): %w; set spec.identity.source: auto on all servers", err)
 		}
 		return hashID("mac", mac), nil
 	case SourceMetadata:
 		if metadataID == "" {
-			return "", errors.New("no hardware identity from spec.identity.source: metadata: the metadata has no ID; set it to auto on all servers")
+			return "", errors.New("cannot determine the hardware ID (spec.identity.source: metadata): the metadata has no ID; set spec.identity.source: auto on all servers")
 		}
 		return hashID("metadata", metadataID), nil
 	}

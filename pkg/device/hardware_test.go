@@ -110,7 +110,7 @@ func TestUUIDs(t *testing.T) {
 		if got, err := HW(SourceAuto, Hardware{UUID: uuid, MACs: []string{mac}}, ""); got != byMAC || err != nil {
 			t.Errorf("%q with a MAC: %q, %v; want the id of the MAC", uuid, got, err)
 		}
-		want := "no hardware identity: " + says + ", and no Ethernet interface has a permanent MAC address; set spec.identity.source: metadata"
+		want := "cannot determine the hardware ID: " + says + ", and no Ethernet interface has a permanent MAC address; set spec.identity.source: metadata"
 		if _, err := HW(SourceAuto, Hardware{UUID: uuid}, ""); err == nil || err.Error() != want {
 			t.Errorf("%q alone:\n got %v\nwant %s", uuid, err, want)
 		}

@@ -57,7 +57,7 @@ func (d Device) complete(links []Link, elastic []netip.Prefix, written bool) (De
 			joined(absent), c.holds())
 	}
 	for _, a := range absent {
-		c.note("%s is not on any local interface, ignored", a.Prefix.Addr())
+		c.note("ignoring %s: it is not on any local interface", a.Prefix.Addr())
 	}
 	d.Addresses = c.settled(places, written)
 	return d, c.notes, c.checkBonds(d.Bonds)
@@ -77,9 +77,9 @@ func (c *completion) withoutForeign(told []Address) []Address {
 		l, there := c.linkOf(addr)
 		switch {
 		case within(c.elastic, addr):
-			c.note("%s is an Elastic IP, ignored", addr)
+			c.note("ignoring %s: it is an Elastic IP", addr)
 		case there && l.isLoopback():
-			c.note("%s is on %s, ignored", addr, l.Name)
+			c.note("ignoring %s: it is on %s", addr, l.Name)
 		default:
 			return false
 		}

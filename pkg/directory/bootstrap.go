@@ -88,7 +88,7 @@ func Bootstrap(ctx context.Context, right Right, c Config) error {
 // publish renames a complete staged database to its place. The marker comes
 // first: with it and the staged database, the next start finishes the rename.
 func publish(dir string) error {
-	if err := writeFile(madeFile(dir), []byte("a directory was made here; it must not be made again\n")); err != nil {
+	if err := writeFile(madeFile(dir), []byte("the directory was created on this server and must not be created again\n")); err != nil {
 		return err
 	}
 	if err := os.Rename(stagedDir(dir), dir); err != nil {

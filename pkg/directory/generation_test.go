@@ -308,7 +308,7 @@ func TestRightOfLease(t *testing.T) {
 	}{
 		{"won", func(*election.State, *plan.Lease) {}, ""},
 		{"another spec", func(s *election.State, _ *plan.Lease) { s.SpecID = "other" }, "reinstall this server"},
-		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "requires GO"},
+		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "needs GO"},
 		{"another CA", func(_ *election.State, l *plan.Lease) { l.CAHash = "sha256:b" }, "was sealed with"},
 		{"another epoch", func(_ *election.State, l *plan.Lease) { l.Epoch = 1 }, "was sealed with"},
 		{"won by another", func(_ *election.State, l *plan.Lease) { l.Holder = inst(1) }, "only the Lease holder"},

@@ -49,11 +49,11 @@ func decide(f found, c Config) (step, string) {
 	peers := len(c.others()) > 0
 	switch {
 	case !f.exists && f.staged:
-		return publishIt, "a new directory was created but not yet in use when the server stopped"
+		return publishIt, "the server stopped after creating a new directory but before activating it"
 	case f.formed != nil:
 		return decideFormed(f, c, peers)
 	case c.Right != nil && !f.made && !f.exists:
-		return makeIt, "none exists yet, and this server is authorised to create it"
+		return makeIt, "no directory exists yet, and this server is authorised to create one"
 	case !f.exists && peers:
 		return joinIt, "this server has no copy of the directory yet"
 	case !peers && f.made:

@@ -185,7 +185,7 @@ func mayExpel(nodes []replica, rows []row, gone replica, node string) (heir uint
 	case voters == 0:
 		return 0, fmt.Errorf("%w: %s is the directory's only voter, and the other nodes have no data yet; more voters are added once there are three control planes", ErrMustStay, node)
 	case answering < need:
-		return 0, fmt.Errorf("%w: without %s the directory would have %d voters, with %d reachable and %d required; start these first: %s", ErrMustStay, node, voters, answering, need, strings.Join(silent, ", "))
+		return 0, fmt.Errorf("%w: without %s the directory would have %d voters, with %d reachable and %d required; start %s first", ErrMustStay, node, voters, answering, need, strings.Join(silent, ", "))
 	}
 	return heir, nil
 }

@@ -229,11 +229,11 @@ func TestMayExpel(t *testing.T) {
 	}{
 		"one of three":                 {[]replica{voter(1, true), voter(2, true), voter(3, true)}, 3, 2, ""},
 		"a dead one of three":          {[]replica{voter(1, true), voter(2, true), voter(3, false)}, 3, 2, ""},
-		"one of three, another is off": {[]replica{voter(1, true), voter(2, false), voter(3, true)}, 3, 0, "2 voters, with 1 reachable and 2 required; start these first: cp2"},
+		"one of three, another is off": {[]replica{voter(1, true), voter(2, false), voter(3, true)}, 3, 0, "2 voters, with 1 reachable and 2 required; start cp2 first"},
 		"one of two":                   {[]replica{voter(1, true), voter(2, true)}, 2, 1, ""},
 		"the only voter":               {[]replica{voter(1, true), spare(2)}, 1, 0, "the directory's only voter"},
 		"a spare":                      {[]replica{voter(1, true), spare(2)}, 2, 1, ""},
-		"one of five, two are off":     {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 5, 0, "4 voters, with 2 reachable and 3 required; start these first: cp2, 10.0.0.3:9762"},
+		"one of five, two are off":     {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 5, 0, "4 voters, with 2 reachable and 3 required; start cp2, 10.0.0.3:9762 first"},
 		"an off one of five":           {[]replica{voter(1, true), voter(2, false), voter(3, false), voter(4, true), voter(5, true)}, 2, 5, ""},
 	} {
 		i := slices.IndexFunc(test.nodes, func(r replica) bool { return r.id == test.gone })

@@ -49,7 +49,7 @@ func RightOfLease(state election.State, specID string, l plan.Lease) (Right, err
 		return Right{}, fmt.Errorf("%w: the election state on this server belongs to spec.id %q, but the cluster file has %q; reinstall this server to move it to another cluster",
 			ErrRefused, state.SpecID, specID)
 	case !state.IsSealed():
-		return Right{}, fmt.Errorf("%w: this server has not seen the cluster sealed, so creating the directory requires GO", ErrRefused)
+		return Right{}, fmt.Errorf("%w: this server has no record that the cluster is sealed, so it needs GO to create the directory", ErrRefused)
 	case l.CAHash != state.Sealed.CAHash || l.Epoch != state.Sealed.Epoch:
 		return Right{}, fmt.Errorf("%w: the Lease is for epoch %d and cluster CA %s, but the cluster was sealed with epoch %d and CA %s",
 			ErrRefused, l.Epoch, l.CAHash, state.Sealed.Epoch, state.Sealed.CAHash)

@@ -46,7 +46,7 @@ func (p PacketAPI) Find(ctx context.Context, found func(netip.Addr)) error {
 	fits := 0
 	for page, last := 1, 1; page <= last; page++ {
 		if page > mostPages {
-			return fmt.Errorf("the device list at %s has more than %d pages: narrow it with tag and metro", p.host(), mostPages)
+			return fmt.Errorf("the device list at %s has more than %d pages: narrow it with packetAPI.tag and packetAPI.metro", p.host(), mostPages)
 		}
 		body, err := p.page(ctx, page)
 		if err != nil {
@@ -67,7 +67,7 @@ func (p PacketAPI) Find(ctx context.Context, found func(netip.Addr)) error {
 		}
 	}
 	if fits == 0 {
-		return fmt.Errorf("the API at %s returned no matching devices: check project, tag and metro, and that the token can read the project", p.host())
+		return fmt.Errorf("the API at %s returned no matching devices: check the project, tag and metro settings, and that the token can read the project", p.host())
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (p PacketAPI) host() string {
 	if u, err := url.Parse(p.API.URL); err == nil {
 		return u.Host
 	}
-	return "spec.discovery's packetAPI"
+	return "the packetAPI URL in spec.discovery"
 }
 
 func (p PacketAPI) page(ctx context.Context, page int) ([]byte, error) {

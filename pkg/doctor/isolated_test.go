@@ -105,7 +105,7 @@ func isolatedRows() []row {
 		{"kubelet", "skipped", "not a node", given(role(member.NoRole))},
 		{"kubelet", "fail kubelet", "kubelet is not running", nil},
 		{"controller-manager", "ok", "running", given(listening("tcp", "127.0.0.1:10257"))},
-		{"controller-manager", "fail controller-manager", "another control plane takes over", nil},
+		{"controller-manager", "fail controller-manager", "another control plane will take over", nil},
 		{"scheduler", "ok", "running", given(listening("tcp", "127.0.0.1:10259"))},
 		{"scheduler", "skipped", "secure-port", given(set(func(s *Server) {
 			s.Cluster.Spec.Kubernetes.Scheduler.ExtraArgs = []cluster.ExtraArg{{Name: "secure-port"}}

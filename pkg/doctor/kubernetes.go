@@ -171,7 +171,7 @@ func (s Server) component(ctx context.Context, name string, port uint16, c clust
 			return ok("running")
 		}
 	}
-	who := "The instance on another control plane takes over. "
+	who := "The replica on another control plane will take over. "
 	if s.Cluster.Spec.Servers.ControlPlanes == 1 {
 		who = "There is no other control plane, so new pods will not start. "
 	}

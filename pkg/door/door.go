@@ -114,7 +114,7 @@ func (c Cluster) former(k Knock) Verdict {
 	case k.From != old.Address:
 		return no("the hardware ID belongs to %s, which had the address %s", old.Name, old.Address)
 	case replace.By == cluster.ReplaceOperator:
-		return no("the hardware ID belongs to %s, and spec.servers.replace.by is operator", old.Name)
+		return no("the hardware ID belongs to %s, and spec.servers.replace.by is \"operator\"", old.Name)
 	case silent < after:
 		return no("the server will replace %s automatically once that member has been unreachable for %s", old.Name, after)
 	}

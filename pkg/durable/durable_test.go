@@ -119,13 +119,13 @@ func TestDamage(t *testing.T) {
 		{"newest with a flipped bit", edit("state.b", func(b []byte) []byte { b[len(b)-9] ^= 1; return b }), "CRC32C"},
 		{"older with a flipped bit", edit("state.a", func(b []byte) []byte { b[len(b)-9] ^= 1; return b }), "state.a: the state's CRC32C"},
 		{"newest of a later version", edit("state.b", func(b []byte) []byte { return []byte(strings.Replace(string(b), "v2", "v3", 1)) }), "written by another version"},
-		{"newest gone", remove("state.b"), "state.a contains write 4, but"},
-		{"older gone", remove("state.a"), "and may have contained a newer one"},
+		{"newest gone", remove("state.b"), "state.a has sequence number 4, but"},
+		{"older gone", remove("state.a"), "and may have been newer"},
 		{"older put in place of the newest", func(t *testing.T, dir string) {
 			if err := os.Rename(dir+"/state.a", dir+"/state.b"); err != nil {
 				t.Fatal(err)
 			}
-		}, "state.b contains write 4, but"},
+		}, "state.b has sequence number 4, but"},
 		{"newest put back from a copy", func(t *testing.T, dir string) {
 			old, err := os.ReadFile(filepath.Join(written(t, 1), "state.b"))
 			if err != nil {
@@ -204,7 +204,7 @@ func TestSaveOutOfOrder(t *testing.T) {
 		t.Fatalf("loaded write %d", found.State.Seq)
 	}
 	for _, seq := range []uint64{1, 3, 5} {
-		if err := s.Save(state(seq)); err == nil || !strings.Contains(err.Error(), "does not follow write 3") {
+		if err := s.Save(state(seq)); err == nil || !strings.Contains(err.Error(), "does not follow 3") {
 			t.Errorf("Save(%d) after 3: %v", seq, err)
 		}
 	}

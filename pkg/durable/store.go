@@ -200,7 +200,7 @@ func (s *Store) Discard() error {
 // nothing may be answered from that state: start again from Load.
 func (s *Store) Save(state election.State) error {
 	if state.Seq != s.seq+1 {
-		return fmt.Errorf("fence state write %d does not follow write %d: another agent is also writing the state; stop it (see pgrep -a bootstrap)", state.Seq, s.seq)
+		return fmt.Errorf("fence state sequence number %d does not follow %d: another agent is also writing the state; stop it (see pgrep -a bootstrap)", state.Seq, s.seq)
 	}
 	data, err := election.EncodeState(state)
 	if err != nil {

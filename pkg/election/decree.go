@@ -223,7 +223,14 @@ func (c Core) explainGo(d Decree) string {
 	return fmt.Sprintf("%s is creating the first control plane (see journalctl -u kubeadm-init on that server)", d.Leader.Name)
 }
 
-// votes says how many votes are here and who is missing.
+func countServers(n int) string {
+	if n == 1 {
+		return "1 server"
+	}
+	return fmt.Sprintf("%d servers", n)
+}
+
+// describeVotes reports how many votes are present and which servers are missing.
 func (c Core) describeVotes(d Decree) string {
 	text := fmt.Sprintf("%d of %d votes needed, %d present", d.Quorum, d.Expect, d.Votes)
 	missing := max(d.Expect-d.Votes, 0)
@@ -231,11 +238,11 @@ func (c Core) describeVotes(d Decree) string {
 	case missing == 0:
 		return text + " (" + strings.Join(d.Present, ", ") + ")"
 	case len(d.Missing) == 0:
-		text += fmt.Sprintf(", missing: %d that never responded", missing)
+		text += fmt.Sprintf(", missing: %s that never responded", countServers(missing))
 	case unnamed <= 0:
 		text += ", missing: " + strings.Join(d.Missing, ", ")
 	default:
-		text += fmt.Sprintf(", missing: %s and %d that never responded", strings.Join(d.Missing, ", "), unnamed)
+		text += fmt.Sprintf(", missing: %s and %s that never responded", strings.Join(d.Missing, ", "), countServers(unnamed))
 	}
 	text += fmt.Sprintf(" (present: %s); power on the missing servers, or check that they can reach this server's gossip and enrolment ports", strings.Join(d.Present, ", "))
 	if low := Majority(d.Expect); d.Quorum > low && d.Votes >= low {

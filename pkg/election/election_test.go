@@ -88,7 +88,7 @@ func TestArrivals(t *testing.T) {
 		w.run(time.Minute)
 	}
 	w.wantPhases("forming forming forming off off")
-	want := "no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp0, cp1, cp2); " +
+	want := "no leader yet: 4 of 5 votes needed, 3 present, missing: 2 servers that never responded (present: cp0, cp1, cp2); " +
 		"power on the missing servers, or check that they can reach this server's gossip and enrolment ports; if they are permanently unavailable, run bootstrap quorum --majority to lower the quorum to 3"
 	if got := w.servers[1].core.Explain(); got != want {
 		t.Errorf("Explain:\n got %s\nwant %s", got, want)
@@ -119,7 +119,7 @@ func TestNamesTheMissing(t *testing.T) {
 	if diff := cmp.Diff(Decree{Phase: PhaseForming, Votes: 1, Quorum: 3, Expect: 4, Present: []string{"cp0"}, Missing: []string{"cp2"}}, d, addresses); diff != "" {
 		t.Error(diff)
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "3 of 4 votes needed, 1 present, missing: cp2 and 2 that never responded (present: cp0)") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "3 of 4 votes needed, 1 present, missing: cp2 and 2 servers that never responded (present: cp0)") {
 		t.Errorf("Explain = %q", got)
 	}
 }

@@ -45,11 +45,11 @@ func Newest(files [2]StateFile) (*State, string) {
 			one, other = b, a
 		}
 		if one.State.Seq != 1 {
-			return nil, fmt.Sprintf("%s contains write %d, but %s is missing and may have contained a newer one", one.Path, one.State.Seq, other.Path)
+			return nil, fmt.Sprintf("%s has sequence number %d, but %s is missing and may have been newer", one.Path, one.State.Seq, other.Path)
 		}
 		return &one.State, ""
 	case a.State.Seq+1 != b.State.Seq && b.State.Seq+1 != a.State.Seq:
-		return nil, fmt.Sprintf("%s contains write %d and %s contains write %d, expected consecutive numbers: one file was restored from a copy",
+		return nil, fmt.Sprintf("%s has sequence number %d and %s has %d, expected consecutive numbers: one file was restored from a copy",
 			a.Path, a.State.Seq, b.Path, b.State.Seq)
 	case a.State.Inst != b.State.Inst:
 		return nil, fmt.Sprintf("%s belongs to instance %s, but %s belongs to instance %s", a.Path, a.State.Inst, b.Path, b.State.Inst)

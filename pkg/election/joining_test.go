@@ -27,7 +27,7 @@ func TestJoining(t *testing.T) {
 	if d := w.servers[0].core.Decree(); d.Votes != 2 {
 		t.Errorf("%d votes are counted, expected 2", d.Votes)
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "missing: 1 that never responded (") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "missing: 1 server that never responded (") {
 		t.Errorf("servers that join are missed: %q", got)
 	}
 	again := testConfig(5, cluster.QuorumMajority) // a server that joins may be told other numbers

@@ -116,7 +116,7 @@ func (c Core) previewSupersede(e Supersede) (Preview, error) {
 		return Preview{}, errors.New(why)
 	}
 	if c.state.Config != c.hash { // the cluster is sealed, otherwise this server would be excluded
-		return Preview{}, errors.New("this server's expect, quorum or electors differ from those the cluster was formed with, so it would count votes " +
+		return Preview{}, errors.New("this server's spec.servers settings (expect, quorum or electors) differ from those used to form the cluster, so it would count votes " +
 			"incorrectly; run the command on another server, or restore the original user-data on this server")
 	}
 	if !c.self.Eligible || c.candidate == (Leader{}) {

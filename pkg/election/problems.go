@@ -33,7 +33,7 @@ func (c Core) Problems() []string {
 			out = append(out, fmt.Sprintf("an operator lowered the quorum to %d of %d: one wiped or surplus server could create a second cluster", Majority(c.cfg.N), c.cfg.N))
 		}
 	} else if c.state.Config != c.hash && !c.foreign() && !c.cfg.Joining {
-		out = append(out, "expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed")
+		out = append(out, "the spec.servers settings in the user-data (expect, quorum or electors) differ from those used to form the cluster; they are ignored because the cluster is sealed")
 	}
 	for _, x := range c.otherConfig {
 		out = append(out, x.text)
@@ -52,7 +52,7 @@ func (c Core) exclusionCause() string {
 	case excludedClone:
 		return c.roll.clone
 	case excludedReconfigured:
-		return fmt.Sprintf("this server first booted with expect: %d (config %.8s), but its user-data now has %d (config %.8s), so it "+
+		return fmt.Sprintf("this server first booted with spec.servers.expect: %d (config %.8s), but its user-data now has %d (config %.8s), so it "+
 			"cannot vote; restore the original user-data", c.state.N, c.state.Config, c.cfg.N, c.hash)
 	case excludedJoining:
 		return "this server booted with joining user-data (spec.join): it will join the cluster with CA " + c.cfg.JoinCA + " and does not vote"

@@ -52,7 +52,7 @@ func (s *step) receive(from Sender, m Message) {
 
 // noteOtherConfig records that a server runs with another config.
 func (s *step) noteOtherConfig(from Sender, m Message) {
-	text := fmt.Sprintf("%s has expect: %d, but this server has %d", m.Name, m.N, s.cfg.N)
+	text := fmt.Sprintf("%s has spec.servers.expect: %d, but this server has %d", m.Name, m.N, s.cfg.N)
 	if m.N == s.cfg.N {
 		text = fmt.Sprintf("%s has a different quorum rule or different electors than this server", m.Name)
 	}

@@ -24,13 +24,13 @@ func TestReconfigured(t *testing.T) {
 	late.cfg = testConfig(10, cluster.QuorumSafe)
 	w.bootUp(late)
 	w.meet(w.servers...)
-	if got := late.core.Explain(); !strings.Contains(got, "this server first booted with expect: 4") {
+	if got := late.core.Explain(); !strings.Contains(got, "this server first booted with spec.servers.expect: 4") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.step(w.servers[0], Fitness{LeaderFit: true, GoFit: true})
 	w.run(time.Minute)
 	w.wantPhases("go go go go")
-	if diff := cmp.Diff([]string{"cp3 has expect: 10, but this server has 4: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"},
+	if diff := cmp.Diff([]string{"cp3 has spec.servers.expect: 10, but this server has 4: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"},
 		w.servers[0].core.Problems()); diff != "" {
 		t.Error(diff)
 	}
@@ -38,8 +38,8 @@ func TestReconfigured(t *testing.T) {
 	w.run(time.Minute)
 	w.wantPhases("sealed sealed sealed sealed")
 	if diff := cmp.Diff([]string{
-		"cp0 has expect: 4, but this server has 10: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs",
-		"expect, quorum or electors in the user-data differ from those the cluster was formed with; they are ignored because the cluster is sealed",
+		"cp0 has spec.servers.expect: 4, but this server has 10: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs",
+		"the spec.servers settings in the user-data (expect, quorum or electors) differ from those used to form the cluster; they are ignored because the cluster is sealed",
 	}, late.core.Problems()); diff != "" {
 		t.Log(diff) // the wording of strangers depends on who wrote last; the second must be there
 		if !strings.Contains(strings.Join(late.core.Problems(), "\n"), "they are ignored because the cluster is sealed") {
@@ -58,7 +58,7 @@ func TestOtherConfigNeverCounts(t *testing.T) {
 	w.meet(w.servers[0], w.servers[2])
 	w.run(time.Hour)
 	w.wantPhases("forming off forming")
-	if got := w.servers[2].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "cp0 has expect: 2, but this server has 10") {
+	if got := w.servers[2].core.Problems(); len(got) != 1 || !strings.HasPrefix(got[0], "cp0 has spec.servers.expect: 2, but this server has 10") {
 		t.Errorf("Problems = %q", got)
 	}
 }

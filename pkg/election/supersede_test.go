@@ -131,7 +131,7 @@ func TestSupersedeRefused(t *testing.T) {
 	alone := w.servers[1].cfg
 	alone.N, alone.Q = 1, 1
 	changed, _ := New(alone, w.servers[1].self, w.servers[1].disk).Step(Start{Boot: "b", Run: "r"})
-	if _, err := changed.Preview(act); err == nil || !strings.HasPrefix(err.Error(), "this server's expect, quorum or electors differ") {
+	if _, err := changed.Preview(act); err == nil || !strings.HasPrefix(err.Error(), "this server's spec.servers settings (expect, quorum or electors) differ") {
 		t.Errorf("sealed, under other numbers: %v", err)
 	}
 	w.step(w.servers[2], Closed{})

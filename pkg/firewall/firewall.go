@@ -195,7 +195,7 @@ func (k *Keeper) ensure(ctx context.Context, order, script string) error {
 	if err := k.filter.Load(ctx, script); err != nil {
 		return err
 	}
-	k.log.Info("firewall written", "table", Table, "was there", have != "", "event", metrics.FirewallWritten)
+	k.log.Info("firewall written", "table", Table, "existed", have != "", "event", metrics.FirewallWritten)
 	have, err = k.filter.List(ctx)
 	if err != nil {
 		return err

@@ -168,7 +168,7 @@ func (h *Host) isInstalled(ctx context.Context, p cluster.Pin, record installed)
 		return false, nil
 	}
 	if have := strings.TrimSpace(string(out)); !slices.Contains(strings.Fields(have), p.Version) {
-		h.Log.Info("the preinstalled binary has a different version; replacing it with the pinned one", "artifact", p.Name, "is", have, "pinned", p.Version)
+		h.Log.Info("the preinstalled binary has a different version; replacing it with the pinned one", "artifact", p.Name, "installed", have, "pinned", p.Version)
 		return false, nil
 	}
 	return true, nil

@@ -79,7 +79,7 @@ func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Ad
 	if !ok || mine == theirs {
 		return ""
 	}
-	return fmt.Sprintf("this member's data differs from the other members' at revision %d", mine.Revision)
+	return fmt.Sprintf("this member's data differs from that of the other members at revision %d", mine.Revision)
 }
 
 // agreedOn is what so many of the others say that they are a majority without this member.

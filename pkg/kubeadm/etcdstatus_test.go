@@ -47,7 +47,7 @@ func TestEtcdComparison(t *testing.T) {
 		snapshot string // the revision compared and the divergent members, or "refused"
 	}{
 		{"all agree", func(all) {}, "", "100 []"},
-		{"cp1 is corrupt", func(m all) { corrupt(m[0], 9) }, "data differs from the other members' at revision 100", "refused"},
+		{"cp1 is corrupt", func(m all) { corrupt(m[0], 9) }, "data differs from that of the other members at revision 100", "refused"},
 		{"cp2 is corrupt", func(m all) { corrupt(m[1], 9) }, "", "100 [cp2]"},
 		{"all differ", func(m all) { corrupt(m[0], 8); corrupt(m[1], 9) }, "", "refused"},
 		{"one against one", func(m all) { corrupt(m[0], 9); m[2].down = true }, "", "100 [cp2]"},

@@ -124,7 +124,7 @@ func ReadAuthorities(dir string) (Authorities, error) {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			// Not wrapped: a hole in the set is no absence of it.
-			return Authorities{}, fmt.Errorf("reading the cluster's certificate authorities: %v; %s is damaged, restore it from another control plane", err, dir) //nolint:errorlint // see above
+			return Authorities{}, fmt.Errorf("reading the cluster's certificate authorities: %v; %s is damaged: restore it from another control plane", err, dir) //nolint:errorlint // see above
 		}
 		files[name] = data
 	}
@@ -184,7 +184,7 @@ func Lay(a Authorities, dir string, write WriteFile) (changed bool, err error) {
 			return false, fmt.Errorf("checking for an existing CA certificate: %w", err)
 		}
 		if !bytes.Equal(bytes.TrimSpace(have), bytes.TrimSpace(a.files[p.cert])) {
-			return false, fmt.Errorf("%s has CA hash %s, but this cluster's is %s: this server was part of another cluster; reinstall it",
+			return false, fmt.Errorf("%s has CA hash %s, but this cluster's CA hash is %s: this server was part of another cluster; reinstall it",
 				filepath.Join(dir, p.cert), hashOf(have), hashOf(a.files[p.cert]))
 		}
 	}

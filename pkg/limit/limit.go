@@ -68,7 +68,7 @@ func (p *Port) refuse(c net.Conn, peer netip.Addr) {
 	}
 	p.mu.Unlock()
 	if tell {
-		p.log.Warn("connection limit reached, closed a connection; suppressing this message for one minute",
+		p.log.Warn("closed a connection because the connection limit was reached; suppressing this message for one minute",
 			"port", c.LocalAddr().String(), "from", peer, "open", held, "allowed", p.perPeer, "openOfAll", sum, "allowedOfAll", p.total)
 	}
 }

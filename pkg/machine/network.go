@@ -43,7 +43,7 @@ func LayRoutes(ctx context.Context, state string, routes []plan.Route, log *slog
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("adding routes to the routers: %w (the agent will keep retrying)", err)
+			return fmt.Errorf("adding routes to the BGP peers: %w (the agent will keep retrying)", err)
 		case <-tick.C:
 		}
 	}

@@ -384,7 +384,7 @@ func TestSettleWaitsForACard(t *testing.T) {
 	d := newDisk(t)
 	d.hardware = device.Hardware{UUID: "To be filled by O.E.M."}
 	_, _, err := d.settle()
-	if want := `no hardware identity: the DMI product UUID "to be filled by o.e.m." is not a valid UUID, and no Ethernet interface has a permanent MAC address; ` +
+	if want := `cannot determine the hardware ID: the DMI product UUID "to be filled by o.e.m." is not a valid UUID, and no Ethernet interface has a permanent MAC address; ` +
 		"set spec.identity.source: metadata"; err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}

@@ -213,7 +213,7 @@ func (a *auto) try(ctx context.Context, why string, choices []choice) (found, er
 	var unnamed func() found // a document without an id, for which spec.static may have one
 	for _, c := range choices {
 		f, err := c.fetch(ctx)
-		f.platform, f.why = c.platform, fmt.Sprintf("%s responds as %s", why, c.platform)
+		f.platform, f.why = c.platform, fmt.Sprintf("%s serves metadata in the %s format", why, c.platform)
 		take := func() found {
 			c.why = f.why
 			a.chosen = &c

@@ -193,11 +193,11 @@ func status(r *http.Response, body []byte) error {
 	case code == http.StatusOK:
 		return nil
 	case code == http.StatusNotFound:
-		return marked{fmt.Errorf("the metadata service does not know this server yet: it returned 404%s; register the server there under its source address", said), errAbsent}
+		return marked{fmt.Errorf("the metadata service has no entry for this server yet: it returned 404%s; register this server's source address with the service", said), errAbsent}
 	case code >= 300 && code < 400:
 		return fmt.Errorf("the metadata service returned %d with a redirect to %q, which is not followed; set spec.metadata.url to the document's location", code, r.Header.Get("Location"))
 	case slices.Contains(askLater, code):
-		return later{marked{fmt.Errorf("the metadata service asked to retry later: it returned %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
+		return later{marked{fmt.Errorf("the metadata service is temporarily unavailable: it returned %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
 	case code >= 500:
 		return later{marked{fmt.Errorf("the metadata service is failing: it returned %s%s", r.Status, said), ErrNoAnswer}, retryAfter(r.Header)}
 	default:

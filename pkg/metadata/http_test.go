@@ -63,7 +63,7 @@ func TestPacket(t *testing.T) {
 			}
 			fmt.Fprint(w, whole)
 		}},
-		{name: "not there yet", handler: answer(404, `{"message":"instance not found"}`), err: `does not know this server yet: it returned 404 with body "{\"message\":\"instance not found\"}"`},
+		{name: "not there yet", handler: answer(404, `{"message":"instance not found"}`), err: `has no entry for this server yet: it returned 404 with body "{\"message\":\"instance not found\"}"`},
 		{name: "500", handler: answer(500, ""), err: "is failing: it returned 500 Internal Server Error"},
 		{name: "503", handler: answer(503, "<html>\n  busy</html>"), err: `is failing: it returned 503 Service Unavailable with body "<html> busy</html>"`},
 		{name: "406", handler: answer(406, ""), err: "returned 406 Not Acceptable; expected 200"},

@@ -132,7 +132,7 @@ func serviceOf(platform, url string, client *http.Client) fetcher {
 func (r *Reader) Device(ctx context.Context) (device.Device, error) {
 	f, err := r.Read(ctx)
 	if err == nil && len(f.Missing) > 0 {
-		err = fmt.Errorf("metadata: %s has no %s, and the kernel provides none: set it in spec.static", listed(f.From), strings.Join(f.Missing, ", no "))
+		err = fmt.Errorf("metadata: %s has no %s, and it cannot be detected on the host: set it in spec.static", listed(f.From), strings.Join(f.Missing, ", no "))
 	}
 	return f.Device, err
 }

@@ -93,7 +93,7 @@ func TestStatic(t *testing.T) {
 		{"x", "02:00:00:00:00:02", []device.Link{here}, "w1", ""},
 		{"x", "02:00:00:00:00:03", []device.Link{link("eth1", "10.99.14.13/31")}, "id3", ""},
 		{"x", "02:00:00:00:00:09", nil, "", `none of the 3 entries in spec.static matches this server: hostname "x", MACs 02:00:00:00:00:09, addresses none; add an entry for it`},
-		{"cp1", "02:00:00:00:00:02", []device.Link{here}, "", "spec.static[0 1] all match this server"},
+		{"cp1", "02:00:00:00:00:02", []device.Link{here}, "", "multiple spec.static entries [0 1] match this server"},
 		{"cp1", "02:00:00:00:00:01", []device.Link{link("eth0", "10.1.1.1/24")}, "", "lists the private address 10.99.14.9/31, but this machine has 10.1.1.1/24 on eth0"},
 	} {
 		d, err := ask(tt.hostname, tt.mac, tt.links...)

@@ -34,7 +34,7 @@ func TestSeedFrom(t *testing.T) {
 		{name: "without a slash, in quotes", cmdline: `ro "ds=nocloud-net;s=URL/__dmi.chassis-serial-number__"`, want: "i-seed seed a"},
 		{name: "an empty word", cmdline: "ds=nocloud;s=URL/SN7__dmi.baseboard-asset-tag__/", want: "i-seed seed a"},
 		{name: "the name inside", cmdline: "ds=nocloud;seedfrom=URL/by/%s/__dmi.system-uuid__", want: "i-by by "},
-		{name: "a word that is none", cmdline: "ds=nocloud;s=URL/__dmi.colour__/", err: "/__dmi.colour__/meta-data: the metadata service does not know this server"},
+		{name: "a word that is none", cmdline: "ds=nocloud;s=URL/__dmi.colour__/", err: "/__dmi.colour__/meta-data: the metadata service has no entry for this server"},
 		{name: "a directory", cmdline: "ds=nocloud;s=file:///seeds/__dmi.chassis-serial-number__/", want: "i-file file "},
 		{name: "its path alone", cmdline: "ds=nocloud;s=/seeds/SN7", want: "i-file file "},
 		{name: "no such directory", cmdline: "ds=nocloud;s=file:///nowhere/", err: "reading the seed from the kernel command line"},
@@ -104,7 +104,7 @@ func TestAskedLater(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "asked to retry later") {
+		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "is temporarily unavailable") {
 			t.Errorf("%d: settled as %s, %v", code, f.Platform, err)
 		}
 		s.Close()

@@ -140,7 +140,7 @@ func TestServices(t *testing.T) {
 			if diff := cmp.Diff(tt.tags, f.Device.Tags); diff != "" {
 				t.Errorf("%s as %s: tags (-want +got):\n%s", tt.platform, platform, diff)
 			}
-			if platform == cluster.PlatformAuto && (!strings.Contains(f.Why, service.URL+" responds as "+tt.platform) || len(service.asked) > 30) {
+			if platform == cluster.PlatformAuto && (!strings.Contains(f.Why, service.URL+" serves metadata in the "+tt.platform+" format") || len(service.asked) > 30) {
 				t.Errorf("%s: why %q, after %d requests %v", tt.platform, f.Why, len(service.asked), service.all())
 			}
 			before := len(service.asked)
@@ -272,7 +272,7 @@ func TestAutoEC2(t *testing.T) {
 		if g, err := r.Read(t.Context()); err != nil || g.Platform != platform || g.Device.ID != f.Device.ID {
 			t.Errorf("at the next boot: %+v, %v", g, err)
 		}
-		if want := "cloud-init found ec2: metadata (" + service.URL + "), and " + service.URL + " responds as " + platform; f.Platform != platform || f.Why != want {
+		if want := "cloud-init found ec2: metadata (" + service.URL + "), and " + service.URL + " serves metadata in the " + platform + " format"; f.Platform != platform || f.Why != want {
 			t.Errorf("%+v, %v; want why %q", f, err, want)
 		}
 	}

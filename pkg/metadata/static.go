@@ -27,7 +27,7 @@ func overlay(d device.Device, servers []cluster.StaticServer, facts Facts, alone
 	}
 	switch {
 	case len(own) > 1:
-		return d, nil, fmt.Errorf("metadata: spec.static%v all match this server (%s); correct them so that only one does", own, facts)
+		return d, nil, fmt.Errorf("metadata: multiple spec.static entries %v match this server (%s); only one may match", own, facts)
 	case len(own) == 0 && alone:
 		return d, nil, fmt.Errorf("metadata: none of the %d entries in spec.static matches this server: %s; add an entry for it", len(servers), facts)
 	}

@@ -132,7 +132,7 @@ func firewallOn(rules cluster.Firewall, d device.Device) (on bool, why string) {
 	}
 	for _, a := range d.Addresses {
 		if !a.Public && !within(a.Prefix.Addr(), privateRanges) && !within(a.Prefix.Addr(), rules.Trusted) {
-			return false, fmt.Sprintf("the server network %s is not a private range, so mode auto cannot identify the cluster's servers: "+
+			return false, fmt.Sprintf("the server network %s is not a private range, so the firewall (mode: auto) cannot identify the cluster's servers: "+
 				"list their ranges in spec.network.firewall.trusted", a.Prefix)
 		}
 	}

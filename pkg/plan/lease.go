@@ -122,7 +122,7 @@ func (s LeaseView) silent(last uint64) LeaseDecision {
 		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory is not responding, but it may be running on another control plane: "+
 			"the directory is considered lost once the Lease kube-system/muster-directory has not been renewed for %s", leaseStale)}
 	case s.Silent < LeasePatience:
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is lost: this server has seen no response from it on any control plane for %s; after %s, "+
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is lost: it has not responded on any control plane for %s; after %s, "+
 			"a control plane will rebuild it from Kubernetes as generation %d; the cluster keeps running, but no server can join until then", since, LeasePatience, last+1)}
 	}
 	return LeaseDecision{LeaseTake, next, fmt.Sprintf("the directory has not responded on any control plane for %s: this server is rebuilding it from Kubernetes as generation %d", since, last+1)}

@@ -29,7 +29,7 @@ func TestDecideLease(t *testing.T) {
 	}{
 		{"first one", LeaseView{Own: own(0), Answers: true}, LeaseWrite,
 			Lease{CAHash: leaseCA, Epoch: 2, Holder: me, Beat: 1}, "Lease does not exist yet"},
-		{"none, and lost for a while", LeaseView{Own: own(0), Silent: LeasePatience - 1}, LeaseWait, none, "the directory is lost: this server has seen no response from it on any control plane for 5m0s"},
+		{"none, and lost for a while", LeaseView{Own: own(0), Silent: LeasePatience - 1}, LeaseWait, none, "the directory is lost: it has not responded on any control plane for 5m0s"},
 		{"none, and lost", LeaseView{Own: own(0), Silent: LeasePatience}, LeaseTake,
 			Lease{CAHash: leaseCA, Epoch: 2, Generation: 1, Holder: me}, "this server is rebuilding it from Kubernetes as generation 1"},
 		{"held and renewed here", LeaseView{Own: own(3), Answers: true, Found: true, Lease: lease(3, me, 4)}, LeaseWrite, lease(3, me, 5), ""},
@@ -48,7 +48,7 @@ func TestDecideLease(t *testing.T) {
 		{"a lower one, and lost", LeaseView{Own: own(3), Found: true, Lease: lease(1, other, 9), Silent: LeasePatience}, LeaseTake,
 			Lease{CAHash: leaseCA, Epoch: 2, Generation: 4, Holder: me, Version: "7"}, "generation 4"},
 		{"silent for a moment", LeaseView{Own: own(0), Found: true, Lease: lease(0, other, 9), Silent: leaseStale - 1}, LeaseWait, lease(0, other, 9), "may be running on another control plane"},
-		{"silent for longer", LeaseView{Own: own(0), Found: true, Lease: lease(0, other, 9), Silent: leaseStale}, LeaseWait, lease(0, other, 9), "seen no response from it on any control plane for 2m0s"},
+		{"silent for longer", LeaseView{Own: own(0), Found: true, Lease: lease(0, other, 9), Silent: leaseStale}, LeaseWait, lease(0, other, 9), "it has not responded on any control plane for 2m0s"},
 		{"lost", LeaseView{Own: own(0), Found: true, Lease: lease(0, other, 9), Silent: LeasePatience}, LeaseTake,
 			Lease{CAHash: leaseCA, Epoch: 2, Generation: 1, Holder: me, Version: "7"}, "has not responded on any control plane for 5m0s"},
 		{"silent here only", LeaseView{Own: own(0), Found: true, Lease: lease(0, other, 9), Silent: time.Hour, Elsewhere: "10.0.0.2"}, LeaseWait, lease(0, other, 9), "joining the directory on 10.0.0.2"},

@@ -78,7 +78,7 @@ func (a *attempt) open(ctx context.Context) error {
 	a.life = election.Life{Inst: a.Self.Inst, Name: a.Self.Name, Address: a.Self.Address}
 	if from == nil {
 		a.say("%s will restore etcd from its own data.", a.Self.Name)
-		a.say("DATA LOSS: writes that were not replicated to this server. If it was healthy until the outage, only the last few writes are affected.")
+		a.say("DATA LOSS: writes that were not replicated to this server will be lost. If it was healthy until the outage, only the last few writes are affected.")
 		return nil
 	}
 	one, err := a.Server.Open(ctx, *from, a.order.Key)

@@ -194,7 +194,7 @@ func TestWishes(t *testing.T) {
 			`spec.loadBalancerIP requests "10.0.0.2", but muster.dev/address requests "10.0.0.1": remove one of them`},
 		{"two pools", asks(AnnotationPool, "a", "metallb.io/address-pool", "b"), `muster.dev/pool requests "a", but metallb.io/address-pool requests "b": remove one of them`},
 		{"two of one family", asks(AnnotationAddress, "10.0.0.1,10.0.0.2"), "muster.dev/address requests more than one IPv4 address; a Service can have only one per family"},
-		{"a family that it has not", asks(AnnotationAddress, "2001:db8::1"), "muster.dev/address requests 2001:db8::1, but the Service has no IPv6 in spec.ipFamilies"},
+		{"a family that it has not", asks(AnnotationAddress, "2001:db8::1"), "muster.dev/address requests 2001:db8::1, but the Service's spec.ipFamilies does not include IPv6"},
 		{"no address", asks(AnnotationAddress, "10.0.0.1/32"), `muster.dev/address has invalid value "10.0.0.1/32": expected an IP address, or one per family separated by a comma`},
 		{"IPv4 as IPv6", asks(AnnotationAddress, "::ffff:10.0.0.1"), `muster.dev/address has invalid value "::ffff:10.0.0.1": expected an IP address, or one per family separated by a comma`},
 	} {

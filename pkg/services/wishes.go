@@ -61,7 +61,7 @@ func wishOf(s *Service) (w wish, err error) {
 			return w, fmt.Errorf("%s requests more than one IPv%d address; a Service can have only one per family", by, f)
 		}
 		if !slices.Contains(s.families(), f) {
-			return w, fmt.Errorf("%s requests %s, but the Service has no IPv%d in spec.ipFamilies", by, a, f)
+			return w, fmt.Errorf("%s requests %s, but the Service's spec.ipFamilies does not include IPv%d", by, a, f)
 		}
 		w.addresses[f] = a
 	}

@@ -29,7 +29,7 @@ func TestMalformed(t *testing.T) {
 		{"packet", "cut off", `{"id":"i1","hostname":"cp`, "", "is truncated after 25 bytes"},
 		{"packet", "two documents", `{"id":"i1"} {"id":"i2"}`, "", "unexpected data at byte"},
 		{"packet", "bad syntax", `{"id":i1}`, "", "cannot be parsed: invalid character"},
-		{"packet", "error document", `{"error":"Couldn't find instance"}`, "", `error: the metadata service returned an error document: "Couldn't find instance"`},
+		{"packet", "error document", `{"error":"Couldn't find instance"}`, "", `is not usable: the metadata service returned an error document: "Couldn't find instance"`},
 		{"packet", "no id", `{}`, "", "the server ID is missing"},
 		{"packet", "id is null", `{"id":null,"hostname":"x"}`, "", "the server ID is missing"},
 		{"packet", "id is a list", `{"id":["x"]}`, "", "id: expected a string, got a list"},

@@ -1,6 +1,7 @@
 package shape
 
 import (
+	"fmt"
 	"math"
 	"net/netip"
 	"slices"
@@ -12,7 +13,7 @@ import (
 // and Hegel serve too.
 func packet(r *reading, root node) device.Device {
 	if failed := root.at("error"); failed.value != nil && root.at("id").value == nil {
-		failed.refuse("the metadata service returned an error document: %q", failed.kindOrText())
+		r.problems = append(r.problems, fmt.Errorf("the metadata service returned an error document: %q", failed.kindOrText()))
 		return device.Device{}
 	}
 	d := device.Device{

@@ -166,7 +166,7 @@ func asOf(peerings []peering) (uint32, error) {
 }
 
 // errNoServices is said where no Services are to be announced.
-var errNoServices = errors.New("nothing to render: spec.network.bgp.services is none; set it to metallb, calico or cilium, and set loadBalancer.pools")
+var errNoServices = errors.New("nothing to render: spec.network.bgp.services is \"none\"; set it to metallb, calico or cilium, and set loadBalancer.pools")
 
 // Services returns the objects that make the speaker of the cluster file announce
 // the pools: on all nodes, or only on those that are no control planes where

@@ -186,7 +186,7 @@ func TestRefused(t *testing.T) {
 		f    fixture
 		want string
 	}{
-		{"no services", fixture{services: "none", servers: pair()}, "spec.network.bgp.services is none"},
+		{"no services", fixture{services: "none", servers: pair()}, `spec.network.bgp.services is "none"`},
 		{"no servers", fixture{services: "metallb"}, "bgp_neighbors has no IPv4 router to announce them to"},
 		{"no neighbour of the family", fixture{services: "cilium", servers: gateways(), pools: v6}, "has IPv6 addresses, but bgp_neighbors has no IPv6 router"},
 		{"two sessions with a router", fixture{services: "metallb", servers: change(func(d *device.Device) {

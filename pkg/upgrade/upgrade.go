@@ -118,10 +118,10 @@ func (e Exchange) step(ctx context.Context, o Order) (Stage, error) {
 func (e Exchange) check(ctx context.Context, o Order) error {
 	sum, err := Sum(e.Former)
 	if err != nil {
-		return fmt.Errorf("a rollback would be impossible: %w", err)
+		return fmt.Errorf("cannot prepare for a rollback: %w", err)
 	}
 	if sum != o.From {
-		return fmt.Errorf("a rollback would be impossible: %s has sha256 %s, expected %s; copy the running agent, %s, to that path", e.Former, sum, o.From, e.Program)
+		return fmt.Errorf("cannot prepare for a rollback: %s has sha256 %s, expected %s; copy the running agent, %s, to that path", e.Former, sum, o.From, e.Program)
 	}
 	if err := e.stage(filepath.Join(e.Candidates, o.To), o.To); err != nil {
 		return err

@@ -186,7 +186,7 @@ func TestExchange(t *testing.T) {
 		{"it is not started again", func(s *server) { s.failed = true }, RollBack, "systemd is not restarting it", nil, 0},
 		{"it crashes again and again", func(s *server) { s.crashesEvery = 6 * time.Second }, RollBack, "the new agent exited 3 times", nil, 20 * time.Second},
 		{"its directory does not answer", func(s *server) { s.directoryBreaks = true }, RollBack, "the directory failed to start with the new agent: timed out after 3m0s", nil, steadyFor + pollEvery + deadline},
-		{"there is no way back", func(s *server) { s.put("bootstrap.former", "another") }, RolledBack, "a rollback would be impossible", []string{}, 0},
+		{"there is no way back", func(s *server) { s.put("bootstrap.former", "another") }, RolledBack, "cannot prepare for a rollback", []string{}, 0},
 		{"the new one is torn", func(s *server) { s.put(hashOf(newProgram), "the new ag") }, RolledBack, "the disk is faulty", []string{}, 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {

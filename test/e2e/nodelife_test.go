@@ -115,7 +115,7 @@ func testLeaveRefused(t *testing.T, c *formation) {
 	off, s := two[0], two[1]
 	c.rig.AdminOf(s)
 	c.must(off.PowerLoss(c.ctx))
-	remedy := regexp.MustCompile("start " + off.Name + " first|start these first: " + off.Name) // from etcd or from the directory
+	remedy := regexp.MustCompile("start " + off.Name + " first") // from etcd or from the directory
 	c.eventually(time.Minute, "a refusal that names "+off.Name, func() error {
 		out, err := s.Exec(c.ctx, "bootstrap", "leave", "--yes", "--no-drain")
 		said := fmt.Sprint(err)

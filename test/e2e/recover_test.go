@@ -132,7 +132,7 @@ func TestEtcdFaults(t *testing.T) {
 		}
 		c.sh(s, "systemctl restart muster")
 		c.eventually(time.Minute, "the agent to compare", func() error {
-			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'data differs from the other members'")
+			_, err := s.Exec(c.ctx, "sh", "-c", "journalctl -u muster | grep 'data differs from that of the other members'")
 			return err
 		})
 		c.awaitThree()

@@ -26,7 +26,7 @@ func testLate(t *testing.T, c *formation) {
 	late, never := all[4], all[2]
 	c.servers = []*rig.Server{all[0], all[1], all[3]}
 	c.bootAll()
-	const sentence = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 that never responded (present: cp1, cp2, w1); "
+	const sentence = "the cluster: no leader yet: 4 of 5 votes needed, 3 present, missing: 2 servers that never responded (present: cp1, cp2, w1); "
 	for _, s := range c.servers {
 		c.eventually(2*time.Minute, s.Name+" to say for how many it waits", func() error {
 			list, err := readStatus(c.ctx, s)

@@ -140,7 +140,7 @@ func testReboots(t *testing.T, o *operator) {
 	step(open, "default/kept-", "cp2 w1")
 	step(closed, "the maintenance window opens at", "cp2")
 	o.kubectl("delete", "poddisruptionbudget", "kept")
-	step(open, "rebooted; checking", "cp2 w1")
+	step(open, "rebooted; waiting one minute", "cp2 w1")
 	o.awaitUpkeep(3*time.Minute, "the last reboot", idle)
 	o.awaitCordoned("cp2")
 	for _, s := range o.servers {

@@ -118,7 +118,7 @@ func TestVendors(t *testing.T) {
 	r.on()
 	r.formed()
 	for name, form := range forms {
-		if want := "msg=metadata platform=" + form + " why=\"" + r.plan.Metadata + " responds as " + form + "\""; !r.journalHas(name, want) {
+		if want := "msg=metadata platform=" + form + " why=\"" + r.plan.Metadata + " serves metadata in the " + form + " format\""; !r.journalHas(name, want) {
 			t.Errorf("%s: the journal lacks %s", name, want)
 		}
 	}

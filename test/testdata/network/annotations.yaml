@@ -39,4 +39,4 @@
 #   "healthURL": "https://10.66.142.17:6443/readyz",
 #   "healthCA": "/etc/kubernetes/pki/ca.crt"
 # }
-# bootstrap net render: nothing to render: spec.network.bgp.services is none; set it to metallb, calico or cilium, and set loadBalancer.pools
+# bootstrap net render: nothing to render: spec.network.bgp.services is "none"; set it to metallb, calico or cilium, and set loadBalancer.pools

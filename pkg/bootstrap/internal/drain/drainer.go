@@ -117,12 +117,12 @@ func (d *Drainer) decide(ctx context.Context, task member.Task, current bool) St
 		d.publish(member.DrainStatus{})
 		return Done
 	case timedOut && policy.OnTimeout == cluster.DrainProceed && current && !a.Protected():
-		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out after %s, proceeding with pods remaining: %s", policy.Timeout, a.reason), true)
+		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out after %s; proceeding despite the remaining pods: %s", policy.Timeout, a.reason), true)
 		d.publish(member.DrainStatus{})
 		return Done
 	case timedOut && policy.OnTimeout != cluster.DrainWait:
 		blocked.RetryAt = now.Add(policy.RetryAfter)
-		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out, retrying at %s: %s", session.FormatTime(blocked.RetryAt), a.reason), true)
+		d.deps.Report(ctx, task, fmt.Sprintf("drain timed out; retrying at %s: %s", session.FormatTime(blocked.RetryAt), a.reason), true)
 		d.publish(blocked)
 		return TimedOut
 	case d.carried || now.Sub(blocked.Since) >= drainBlockedAfter:
@@ -168,7 +168,7 @@ func (d *Drainer) RetryAt() time.Time {
 // Backoff returns an error if a new attempt must not start yet.
 func (d *Drainer) Backoff() error {
 	if at := d.RetryAt(); !at.IsZero() {
-		return errors.New("drain timed out, retrying at " + session.FormatTime(at))
+		return errors.New("drain timed out; retrying at " + session.FormatTime(at))
 	}
 	return nil
 }

@@ -29,7 +29,7 @@ const (
 var ErrLeft = errors.New("this server has left the cluster; restarting the agent to report status only")
 
 // LeftMessage is the value of Status.Waiting on a server that has left.
-const LeftMessage = "a reset: this server has left the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
+const LeftMessage = "an operator to reset this server, which has left the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 
 // LeaveOrder is the step that bootstrap leave requests from the agent.
 type LeaveOrder string
@@ -194,7 +194,7 @@ func (l *Leaver) Run(ctx context.Context, d election.Decree, role member.Role) e
 		if err := l.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", l.ips.Withdraw); err != nil {
 			return err
 		}
-		if err := l.Board.WaitFor(ctx, "this server's turn to leave etcd", func(ctx context.Context) error { return l.leaveEtcd(ctx, d) }); err != nil {
+		if err := l.Board.WaitFor(ctx, "the join turn, which is required to leave etcd", func(ctx context.Context) error { return l.leaveEtcd(ctx, d) }); err != nil {
 			return err
 		}
 	}

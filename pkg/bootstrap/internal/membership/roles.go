@@ -60,7 +60,7 @@ func (s *RoleServer) bindKey(ctx context.Context, d election.Decree, from agent.
 	if from.Inst == d.Leader.Inst {
 		// The leader's key is not bound until its directory is running. Before that, anyone with the
 		// cluster secret could bind a key first.
-		return fmt.Errorf("instance %s holds GO and signs its own certificate; someone with the user-data is impersonating it: %w", from.Inst, agent.ErrRefused)
+		return fmt.Errorf("the enrolment request claims to be from the leader (instance %s), which never enrols; someone with the user-data is impersonating it: %w", from.Inst, agent.ErrRefused)
 	}
 	db, err := s.Directory.Open()
 	if err != nil {

@@ -153,7 +153,7 @@ func (c *Controller) step(ctx context.Context) (progress Progress, err error) {
 	}
 	if controlPlane && s.Kept > 0 && c.resumed != s.Slot() {
 		if err := c.kubernetes.Resume(ctx); err != nil {
-			return pending("the restore request ended without a restore; restarting etcd"), err
+			return pending("the restore request was cancelled or expired; restarting etcd"), err
 		}
 	}
 	c.resumed = s.Slot()

@@ -61,7 +61,7 @@ func (e *ElasticIPs) Run(ctx context.Context) {
 	health := e.health.Watch(ctx, announcement.HealthURL, announcement.HealthCA)
 	healthy, watched := <-health
 	for watched {
-		e.Log.Info("API server", "healthy", healthy)
+		e.Log.Info("API server health changed", "healthy", healthy)
 		if !healthy {
 			healthy, watched = e.dropUntilHealthChanges(ctx, prefixes, health)
 			continue
@@ -99,7 +99,7 @@ func (e *ElasticIPs) dropUntilHealthChanges(ctx context.Context, prefixes []neti
 			healthy, watched = <-health
 			return healthy, watched
 		}
-		failed = fmt.Errorf("API server unhealthy; removing the Elastic IPs failed, retrying: %w", err)
+		failed = fmt.Errorf("the API server is unhealthy, and removing the Elastic IPs failed (will retry): %w", err)
 		e.Board.SetProblem(failed)
 		select {
 		case healthy, watched = <-health:

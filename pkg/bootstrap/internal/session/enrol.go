@@ -31,7 +31,7 @@ func (e *Enroller) Endorsement(ctx context.Context, ask bool) *agent.Endorsement
 	if ask && !e.queried {
 		var err error
 		if e.endorsement, err = e.tpm.Endorsement(ctx); err != nil {
-			e.Log.Warn("cannot use the TPM, continuing without it", "error", err)
+			e.Log.Warn("cannot use the TPM; continuing without it", "error", err)
 		}
 		e.queried = true
 	}

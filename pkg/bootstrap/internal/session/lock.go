@@ -49,17 +49,17 @@ func (l *ControlPlaneLock) Do(ctx context.Context, task LockedTask) error {
 // Acquire takes the lock for a task and holds it until release is called.
 func (l *ControlPlaneLock) Acquire(ctx context.Context, task LockedTask) (release func(), err error) {
 	if !l.Directory.Available.Load() {
-		return nil, errors.New(task.Text + " once the directory, which assigns turns, is available on this server")
+		return nil, errors.New(task.Text + " once the directory is available on this server")
 	}
 	if err := l.checkOthersReady(ctx, task); err != nil { // a control plane that is not Ready may need the turn to join
 		return nil, err
 	}
 	turn, err := l.Directory.AcquireTurn(ctx, task.Kind)
 	if err != nil {
-		return nil, fmt.Errorf("%s once this server gets the turn: %w", task.Text, err)
+		return nil, fmt.Errorf("%s once this server acquires the join turn: %w", task.Text, err)
 	}
 	if !turn.Granted {
-		return nil, WaitingError{fmt.Sprintf("%s once this server gets the turn (currently held by %s)", task.Text, l.Directory.NameOf(ctx, turn.Holder))}
+		return nil, WaitingError{fmt.Sprintf("%s once this server acquires the join turn (currently held by %s)", task.Text, l.Directory.NameOf(ctx, turn.Holder))}
 	}
 	if err := l.checkOthersReady(ctx, task); err != nil {
 		l.Directory.ReleaseTurn(ctx, turn)

@@ -112,7 +112,7 @@ type deletion struct {
 func (d deletion) decide(name string) (due bool, waitingFor string) {
 	switch {
 	case d.Removed:
-		return false, "a reset: this server was removed from the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
+		return false, "an operator to reset this server, which was removed from the cluster; to rejoin as a new server, run bootstrap reset --yes and reboot"
 	case d.Unknown != nil:
 		return false, fmt.Sprintf("a control plane to confirm that this server is still a member before its deleted node %s is recreated; if no control plane is running, power one on", name)
 	}

@@ -16,7 +16,7 @@ func TestDeletionDecides(t *testing.T) {
 	}{
 		{"just now", deletion{For: time.Second}, false, "node w2 to be recreated"},
 		{"for a while", deletion{For: recreateDelay}, true, "node w2 to be recreated"},
-		{"removed", deletion{For: time.Hour, Removed: true}, false, "a reset: this server was removed"},
+		{"removed", deletion{For: time.Hour, Removed: true}, false, "an operator to reset this server, which was removed"},
 		{"membership unknown", deletion{For: time.Hour, Unknown: errors.New("no answer")}, false, "a control plane to confirm"},
 	} {
 		back, waits := c.d.decide("w2")

@@ -232,7 +232,7 @@ func explainLag(servers []member.Status) {
 		switch {
 		case s.Lag != "":
 		case servers[i].Phase == member.Ready:
-			s.Lag = fmt.Sprintf("the agent polls every %s, then saves the revision and restarts", rollout.WorkerPollInterval)
+			s.Lag = fmt.Sprintf("the agent will save the revision and restart at its next poll (every %s)", rollout.WorkerPollInterval)
 		default:
 			s.Lag = "the revision will be applied once the server has joined the cluster"
 		}

@@ -86,7 +86,7 @@ func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnReque
 	case !known:
 		return agent.TurnReply{Why: "this server is not listed in the directory yet"}, nil
 	case r.Claimed && !c.surveyed.After(claimedAt):
-		return agent.TurnReply{Why: "checking that no other server has claimed the turn"}, nil
+		return agent.TurnReply{Why: "checking that no other server has claimed the upkeep turn"}, nil
 	}
 	self := &c.servers[at]
 	if v = c.decide(*self, r); !v.Granted || !r.Claimed || c.store == nil || self.Hold.Task == r.Task {
@@ -94,7 +94,7 @@ func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnReque
 	}
 	written, err := c.write(ctx, map[string]*Hold{inst: {Node: self.Name, Task: r.Task, Since: c.session.Now().UTC()}})
 	if err == nil && !written {
-		return agent.TurnReply{Why: "another control plane has just granted a turn"}, c.read(ctx)
+		return agent.TurnReply{Why: "another control plane has just granted an upkeep turn; retrying"}, c.read(ctx)
 	}
 	return v, err
 }

@@ -262,7 +262,7 @@ func (r *CertificateRenewer) Expired(requestErr error) string {
 		dates, err := r.certificates.Dates()
 		all := append(dates.Made, dates.Client)
 		if i := slices.IndexFunc(all, expired); err == nil && i >= 0 {
-			return fmt.Sprintf("the certificate in %s expired on %s; it will be renewed automatically (if renewal is delayed, see certificates in bootstrap status)", all[i].Name, session.FormatTime(all[i].Until))
+			return fmt.Sprintf("the certificate in %s expired on %s; it will be renewed automatically (if renewal is delayed, see the certificates line in bootstrap status)", all[i].Name, session.FormatTime(all[i].Until))
 		}
 	}
 	var invalid x509.CertificateInvalidError

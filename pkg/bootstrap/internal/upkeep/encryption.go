@@ -143,6 +143,6 @@ func (s *EncryptionServer) set(ctx context.Context, keys encryption.Keys, was st
 	if err := s.encryption.SetEncryptionKeys(ctx, keys); err != nil {
 		return err
 	}
-	s.Log.Warn("changed the Secrets encryption keys", "before", have, "now", keys)
+	s.Log.Warn("changed the Secrets encryption keys", "old", have, "new", keys)
 	return nil
 }

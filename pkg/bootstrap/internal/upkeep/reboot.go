@@ -41,7 +41,7 @@ func (r *reboot) due(context.Context) (string, error) {
 func (r *reboot) execute(ctx context.Context, boot string) (string, bool, error) {
 	if boot != r.system.Boot() {
 		r.lastReboot = r.Now()
-		r.status.setDetail("rebooted; checking in one minute that the node is Ready")
+		r.status.setDetail("rebooted; waiting one minute before checking that the node is Ready")
 		return "rebooted", false, session.Sleep(ctx, rebootSettleDelay)
 	}
 	r.status.setDetail("rebooting because " + r.system.RebootReason())

@@ -89,7 +89,7 @@ func (u *kubernetesUpgrade) Prepare(ctx context.Context, version string) error {
 
 var upgradeStages = map[plan.UpgradeStage]string{
 	plan.UpgradeKubeadm: "running kubeadm upgrade (see journalctl -u kubeadm-upgrade)",
-	plan.UpgradeKubelet: "the new kubelet is in its trial period, and must stay Ready for one minute",
+	plan.UpgradeKubelet: "the new kubelet is in its trial period, and the node must stay Ready for one minute",
 	plan.UpgradeFinish:  "cleaning up; if etcd was upgraded on this server, it restarts once more",
 	plan.UpgradeBack:    "rolling back",
 }

@@ -78,7 +78,7 @@ func (s *Store) follow(e agent.Enrolment, pinned string) (identity.MemberKeys, e
 	keys, unread := identity.ParseMemberKeys(data)
 	switch {
 	case err != nil || unread != nil || !keys.Continues(own, pinned):
-		return own, errors.Join(errors.New("the offered agent CAs do not chain to this server's: the response came from another cluster, or from a removed control plane"), err, unread)
+		return own, errors.Join(errors.New("the received agent CAs do not chain to this server's agent CA: the response came from another cluster, or from a removed control plane"), err, unread)
 	case keys.State.CA == own.State.CA:
 		return own, nil
 	}

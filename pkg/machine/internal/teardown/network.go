@@ -73,7 +73,7 @@ func (r NetworkRemains) clearLines() []string {
 		out = append(out, c.String())
 	}
 	if r.kubeVIPAddress.IsValid() {
-		out = append(out, fmt.Sprintf("remove %s on lo, which kube-vip added", r.kubeVIPAddress))
+		out = append(out, fmt.Sprintf("remove %s (added by kube-vip) from lo", r.kubeVIPAddress))
 	}
 	if r.hasFirewall {
 		out = append(out, fmt.Sprintf("remove the firewall (nftables table inet %s)", firewall.Table))

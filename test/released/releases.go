@@ -46,6 +46,7 @@ var All = []Release{
 		Commit:    "6396cf5d66abfa79f89a377957a73e1c361a6f39",
 		api:       []string{"pkg/..."},
 		lines:     linesSince6396cf5,
+		corrected: regexp.MustCompile(`\.inviters\.examples\[`), // a key whose private half is published
 		id:        "476201e44d687e2411225ef7b37d0d81",
 		ca:        "sha256:39a774b9259eaaf92e108c72d5d8c94b3a413728b621b7d3f26a06b19bf8841b",
 		founder:   "cp1",

@@ -14,8 +14,8 @@ import (
 
 const announceHelp = `bootstrap announce runs the BGP speaker. It announces Elastic IPs to the top-of-rack routers
 while they are assigned to lo and the local API server is healthy. It also announces the
-addresses of the Services that this server can serve.
-It runs in muster-announce.service, from a plan that the agent writes.
+addresses of the Services for which this server can accept traffic.
+It runs in muster-announce.service and reads its settings from a plan file written by the agent.
 
 Usage: bootstrap announce [flags]
 

@@ -28,13 +28,13 @@ shows whether the change applies to running servers, applies only to servers tha
 user-data, or is not supported in a running cluster. If any change is unsupported, nothing is
 applied.
 
-With --yes, FILE becomes the next revision. Each server saves it, and restarts its agent if the
-change affects that server. bootstrap status shows which servers are still on an older
-revision, and why. Kubernetes and the routers are not affected, unless the output reports that
-servers will be removed or upgraded.
+With --yes, FILE becomes the next revision. Each server saves the revision, and restarts its
+agent if the change affects that server. bootstrap status shows which servers are still on an
+older revision, and why. Kubernetes and the routers are not affected, unless the output reports
+that servers will be removed or upgraded.
 
-To avoid overwriting a concurrent change, do a dry run first, then pass the revision that it
-printed to --revision.
+To avoid overwriting a concurrent change, do a dry run first, then set --revision to the
+revision number shown in its output.
 
 Without --yes, this is a dry run.
 

@@ -19,9 +19,10 @@ import (
 )
 
 const bakeHelp = `bootstrap bake installs the agent, its systemd units and the Kubernetes binaries into the root
-file system of a server image, and checks that the image contains no server identity.
-It does not enable any unit or write any secret; the user-data does that at boot. --user-data
-bakes in the user-data too. The image is then tied to one cluster and contains its secret.
+file system of a server image, and checks that the image contains no server identity (files that
+must be unique to each server, such as a machine ID). The command does not enable any unit or
+write any secret; the user-data does that at boot. With --user-data, the user-data is installed
+too, so the image contains the cluster secret and can be used for only that cluster.
 
 Usage: bootstrap bake --root DIR [--artifacts DIR] [--lock FILE [--from DIR]] [--user-data DIR]
        [--agent FILE] [--prefix DIR] [--clean] [--force]
@@ -39,9 +40,9 @@ The --artifacts directory must contain these executables: kubeadm, kubelet, kube
 ctr, containerd-shim-runc-v2, and the CNI plugins in cni/. crictl and runc are optional.
 
 With --lock, the files pinned in the lock file are verified and stored unchanged in
-PREFIX/share/muster/artifacts. Servers whose user-data has the same pins install them from
+PREFIX/share/muster/artifacts. Servers whose user-data pins the same files install them from
 there and need no mirror. Existing files are not downloaded again, and files that are no longer
-pinned are removed. --from reads a directory with the same layout as for userdata lock --from.
+pinned are removed. --from expects the same directory layout as userdata lock --from.
 The archive from userdata lock --images must be in the same directory as the lock file.
 
 --verify writes nothing. It lists any remaining server identity, and each file that is missing,

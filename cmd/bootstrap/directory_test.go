@@ -136,10 +136,10 @@ func TestDirectoryRefuses(t *testing.T) {
 		code   int
 		want   string
 	}{
-		{"a plan alone", func(r *directoryRig) { r.state.GoMarker = false }, cli.Config, "does not hold GO"},
+		{"a plan alone", func(r *directoryRig) { r.state.GoMarker = false }, cli.Config, "did not win the GO vote"},
 		{"GO of another", func(r *directoryRig) { r.state.Inst, r.state.GoMarker = strings.Repeat("9", 32), false }, cli.Config, "but the agent certificate belongs to"},
 		{"another cluster", func(r *directoryRig) { r.state.SpecID = strings.Repeat("8", 32) }, cli.Config, "reinstall this server"},
-		{"another epoch", func(r *directoryRig) { r.plan.Epoch = 3 }, cli.Config, "GO is for epoch 0"},
+		{"another epoch", func(r *directoryRig) { r.plan.Epoch = 3 }, cli.Config, "the GO vote is for epoch 0"},
 		{"sealed, and no copy", func(r *directoryRig) {
 			r.state.Sealed = election.Sealed{CAHash: r.plan.CAHash, Endpoint: "10.0.0.1:6443"}
 		}, cli.Config, "no other control plane"},

@@ -36,7 +36,7 @@ var tpmCommand = cli.Command{
 	Name: "tpm", Help: tpmHelp, Summary: "print the hash of this server's TPM endorsement key",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		device := set.String("device", tpm.Device, "the `path` of the TPM device")
-		dir := set.String("for-agent", "", "process the agent's request in this `directory` (used by muster-tpm.service)")
+		dir := set.String("for-agent", "", "read the agent's TPM request from this `directory` (used by muster-tpm.service)")
 		return func(_ context.Context, s cli.Streams, _ []string) error {
 			if *dir != "" {
 				return machine.AnswerAgent(*device, *dir)
@@ -77,7 +77,7 @@ func writeDoor(w io.Writer, servers []member.Status) {
 	}
 	for _, s := range servers {
 		if door.By == cluster.EnrolKnown && s.Role == member.ControlPlane && !s.Time.IsZero() && s.Door == nil {
-			fmt.Fprintf(w, "WARNING: %s is running an older agent, which admits anyone with the user-data. Pin a newer agent with bootstrap apply.\n", s.Name)
+			fmt.Fprintf(w, "WARNING: %s is running an older agent, which admits anyone with the user-data. Upgrade the agent with bootstrap apply.\n", s.Name)
 		}
 	}
 	writeAdmissions(w, servers)

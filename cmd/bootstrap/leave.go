@@ -26,8 +26,8 @@ The server does not rejoin, even after a reboot, until you run bootstrap reset -
 
 The command is refused on the only control plane, and if etcd or the directory would lose
 quorum without this server. If a pod cannot be evicted in time, the command stops at the drain.
-After the drain, the server completes the remaining steps automatically, even if it is
-interrupted. The command waits for them and shows their progress.
+After the drain, the server completes the remaining steps automatically, even after an
+interruption. The command waits for these steps and shows their progress.
 
 Without --yes, this is a dry run that also lists the risks.
 

@@ -15,14 +15,14 @@ import (
 
 const approveHelp = `bootstrap approve admits a server that is waiting for approval.
 
-If the join policy is closed, run it on a control plane with the fingerprint of the server's
-key. Get the fingerprint from bootstrap status on the waiting server.
+If the join policy is closed, run the command on a control plane with the fingerprint of the
+server's key. Get the fingerprint from bootstrap status on the waiting server.
 
 If the join policy is open, pass a hardware ID to admit a server beyond the expected number.
 bootstrap status on a control plane lists the waiting servers.
 
-If too few servers remain to confirm a formed cluster, run it with --ca on the waiting server
-itself. That server then trusts the cluster whose CA has the given hash.
+If a server is waiting because too few cluster members are up to confirm the cluster CA, run the
+command with --ca on that server. The server then trusts the cluster whose CA has the given hash.
 
 Without --yes, this is a dry run that also lists the risks.
 
@@ -65,10 +65,10 @@ const removeHelp = `bootstrap remove permanently removes a member from the clust
 certificate and closes its connections. Run it on another control plane. If the command is
 interrupted, run it again to resume.
 
-It does not modify Kubernetes. First drain and delete the node with kubectl and, for a control
+Kubernetes is not modified. First drain and delete the node with kubectl and, for a control
 plane, remove its etcd member with etcdctl; the output shows the commands. The removed server
-still has its keys, so wipe its disk. If you reinstall it, it returns as a new instance and can
-fill the vacant slot.
+still has its keys, so wipe its disk. If you reinstall the server, it can rejoin as a new
+instance in place of the removed member.
 
 Without --yes, this is a dry run that also lists the risks.
 

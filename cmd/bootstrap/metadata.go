@@ -31,7 +31,7 @@ It queries the platform once, without retrying. BGP passwords are redacted.
 The platform and URL are taken from this server's cluster file, unless you set them with flags.
 --file reads a document from disk instead, and omits the values that the kernel would provide.
 For platforms with several documents (ec2, openstack, hetzner, nocloud), FILE is a directory
-that contains them under their original names.
+that contains the documents under their original names.
 
 Usage: bootstrap metadata [--platform NAME] [--url URL] [--file FILE] [-o json]
 

@@ -36,9 +36,9 @@ Exit codes: 0 success, 64 usage error. Run bootstrap net COMMAND --help for more
 }
 
 const netRenderHelp = `bootstrap net render prints the Kubernetes objects that configure the speaker selected in
-spec.network.bgp.services (MetalLB, Calico or Cilium, which you install yourself). They make it
-announce spec.network.loadBalancer.pools to the routers listed in this server's metadata.
-See docs/network.md for details.
+spec.network.bgp.services (MetalLB, Calico or Cilium, which you install yourself). The speaker
+then announces addresses from spec.network.loadBalancer.pools to the routers listed in this
+server's metadata. See docs/network.md for details.
 
 If all servers share the same routers, the objects apply to all nodes. If each server has its
 own routers, such as the gateway of its /31, the objects apply only to this node. In that case,
@@ -87,7 +87,7 @@ var netRenderCommand = cli.Command{
 				fmt.Fprintf(s.Err, "bootstrap net render: omitted %s with BGP passwords; add --with-secrets to include them\n", plural(n, "Secret"))
 			}
 			if own := func(d speakers.Document) bool { return d.Node != "" }; len(servers) == 1 && slices.ContainsFunc(documents, own) {
-				fmt.Fprintf(s.Err, "bootstrap net render: these peers apply only to node %s; run this command on every server that announces Services\n", servers[0].Node)
+				fmt.Fprintf(s.Err, "bootstrap net render: the BGP peers in this output apply only to node %s; run this command on every server that announces Services\n", servers[0].Node)
 			}
 			_, err = s.Out.Write(out)
 			return err
@@ -152,8 +152,9 @@ var netRoutesCommand = cli.Command{
 
 const netResetHelp = `bootstrap net reset removes muster's addresses, routes and firewall from this server. It first
 withdraws the Elastic IPs by stopping the speaker or removing muster's kube-vip pod. It then
-removes them from lo, closes their connections, and deletes the routes to the top-of-rack
-routers and the nftables table inet muster. Configuration added by other software is kept.
+removes the Elastic IPs from lo and closes the connections that use them. Finally, it deletes the
+routes to the top-of-rack routers and the nftables table inet muster. Configuration added by
+other software is kept.
 
 The command is refused while the agent is running, because the agent would undo the changes.
 

@@ -226,7 +226,7 @@ remove the firewall (nftables table inet muster)
 		{"under an agent", func(r *netReset) { r.yes, r.agent = true, speaker }, "", "the agent is running and would undo the changes", cli.Permission, all, 0, ""},
 		{"the speaker stays", func(r *netReset) {
 			r.yes, r.StopSpeaker = true, func(context.Context) error { return errors.New("it hangs") }
-		}, said, "nothing was removed, because the speaker did not stop: it hangs", cli.Failed, all, 0, ""},
+		}, said, "nothing was removed, because the BGP speaker did not stop: it hangs", cli.Failed, all, 0, ""},
 		{"done", func(r *netReset) { r.yes = true }, said + "Done.\n", "", 0, left, 1, ""},
 		{"all is gone", func(r *netReset) { r.yes, r.Speaker = true, nobody }, "Nothing to remove.\n", "", 0, left, 0, ""},
 		{"told to, under an agent and beside a kube-vip of others", func(r *netReset) {

@@ -19,8 +19,8 @@ import (
 
 const netStatusHelp = `bootstrap net status compares this server's network configuration with the desired state: the
 Elastic IPs on lo, the routes to the top-of-rack routers, and the firewall. It also shows the
-state of each BGP session, and whether this server is announcing each Service address and, if
-not, why.
+state of each BGP session. For each Service address, it shows whether this server announces the
+address, or the reason why it does not.
 
 The desired state depends on the cluster file, the stored metadata and the readiness of the
 local API server. The command does not require the agent.

@@ -39,14 +39,17 @@ const supersedeHelp = `bootstrap supersede replaces the server that was elected 
 that server is permanently lost. Power it off first: muster cannot detect whether it is still
 running, and if it is, you end up with two clusters.
 
-Run the command on a server that is eligible to be a control plane. That server leads the next
-epoch once a majority of all servers has voted for it; the lost server does not vote. bootstrap
-status shows the epoch and the hardware ID. If you pass a wrong value, the error shows the
+Run the command on a server that is eligible to be a control plane. That server creates the
+first control plane instead, once a majority of all servers has voted for it; the lost server
+does not vote. bootstrap status shows the epoch (the number of the current attempt to form the
+cluster) and the lost server's hardware ID. If you pass a wrong value, the error shows the
 correct one.
 
-You can supersede a leader only until etcd has a second voting member. If the cluster is already
-sealed, all its data is lost. In that case, set --lose-cluster to the nodes that have joined and
-must be reset (the command lists them), or to "none".
+The command is refused once etcd has a second voting member. If the cluster is already sealed
+(its first control plane was created and verified), all cluster data is lost. If you have an etcd
+snapshot that you can decrypt, restore it instead (see docs/restore.md). To discard the cluster,
+set --lose-cluster to the nodes that have joined and must be reset (the command lists them), or
+to "none".
 
 Without --yes, this is a dry run that also lists the risks.
 
@@ -63,7 +66,7 @@ responding, 77 refused or not root.
 
 var supersedeCommand = act("supersede", "replace a lost server that was elected to create the first control plane", supersedeHelp, 0, func(set *flag.FlagSet) func(string) (supersedeAct, error) {
 	epoch := set.Int64("epoch", -1, "the `epoch` to supersede")
-	dead := set.String("confirm-dead", "", "the `hardware ID` of the powered-off server that holds GO")
+	dead := set.String("confirm-dead", "", "the `hardware ID` of the lost server, which you have powered off")
 	lose := set.String("lose-cluster", "", "the `nodes` that joined the sealed cluster and must be reset, or \"none\"")
 	return func(string) (supersedeAct, error) {
 		if *epoch < 0 || *dead == "" {

@@ -25,7 +25,7 @@ func searched() peerList {
 		Ways: []member.Way{
 			{Name: "static", Tried: ago(42 * time.Second), Found: 2},
 			{Name: "dns k8s.example.net", Tried: ago(3 * time.Second), Problem: "k8s.example.net does not exist according to resolver 10.0.0.53:53: create the record, or correct spec.discovery"},
-			{Name: "packetAPI 93125c2a", Resting: "instance " + id("1") + " is querying on behalf of all reachable servers"},
+			{Name: "packetAPI 93125c2a", Resting: "instance " + id("1") + " is running discovery on behalf of all reachable servers"},
 			{Name: "subnet private"},
 		},
 		Found: []member.Found{

@@ -22,9 +22,9 @@ muster state, including keys and the server's vote. It keeps the files from the 
 binaries, downloaded artifacts and container images. The next time muster.service starts, the
 server is a new instance, as if it had been reinstalled.
 
-The command is refused while a cluster depends on this server. If it is interrupted, run it
-again to resume. Reboot afterwards to clear the kernel state left by kube-proxy and the network
-add-on.
+The command is refused while a cluster depends on this server. If the reset is interrupted, run
+the command again to resume. Reboot afterwards to clear the kernel state left by kube-proxy and
+the network add-on.
 
 Without --yes, this is a dry run that also lists the risks.
 

@@ -23,11 +23,12 @@ import (
 const restoreHelp = `bootstrap restore restores etcd after a permanent loss of quorum. If you can power a control
 plane back on, do that instead: no data is lost that way.
 
-Run it on a surviving control plane, or on a new server with your age identity. Without --yes,
-it lists the available sources, the data that would be lost and the servers you must power off.
-A majority of the founding servers, including workers, must approve the restore, and they do so
-only if none of them can reach an etcd that has a leader. Pods keep running. The old etcd data
-is moved aside, and the other control planes rejoin as new etcd members.
+Run the command on a surviving control plane, or on a new server with your age identity (the
+private key that decrypts snapshots). Without --yes, it lists the sources that you can restore
+from, the data that would be lost and the servers you must power off. A majority of the founding
+servers, including workers, must approve the restore. They approve it only if none of them can
+reach an etcd cluster that has a leader. Pods keep running. The old etcd data is moved aside, and
+the other control planes rejoin as new etcd members.
 
 Usage: bootstrap restore [--from SOURCE] [--key FILE] [--confirm-dead NAMES] [--yes]
        bootstrap restore --cancel [--yes]
@@ -39,9 +40,9 @@ Examples:
   bootstrap restore --cancel --yes                   # cancel a restore that was not approved
 ` + restoreCodes
 
-const recoverHelp = `bootstrap recover restores etcd like bootstrap restore, for use when a majority of the founding
-servers is no longer available. There is no vote, so the only protection against a second
-cluster is your confirmation that the missing servers are powered off.
+const recoverHelp = `bootstrap recover restores etcd like bootstrap restore, but without a vote. Use it when too few
+founding servers remain to form a majority. The only protection against a split brain is your
+confirmation that the missing servers are powered off.
 
 You must name each missing server and provide the age identity for one of
 spec.upkeep.snapshots.recipients. If the cluster has no recipients, root access to a surviving
@@ -107,7 +108,7 @@ func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
 		var o restoreOptions
 		o.flags(set)
 		set.String("o", "text", "the output `format`: text or json")
-		set.StringVar(&o.From, "from", "", "the `source` to restore from: \"survivor\" (this server's etcd data), a snapshot name or a file (default: the newest)")
+		set.StringVar(&o.From, "from", "", "the `source` to restore from: \"survivor\" (this server's etcd data), a snapshot name or a file (default: the most recent data)")
 		set.StringVar(&o.key, "key", "", "your age identity `file`")
 		set.Func("confirm-dead", "comma-separated `names` of the servers you powered off", func(names string) error {
 			o.Dead = append(o.Dead, strings.Fields(strings.ReplaceAll(names, ",", " "))...)

@@ -31,25 +31,25 @@ and restarts muster.service; Kubernetes, addresses and routes are not affected. 
 secret with userdata rotate, and pass it on standard input.
 
 The use step is refused until all reachable servers accept the new secret, and the forget step
-until they all use it. If a server is powered off, run its steps when it is back. After the
-forget step, the other servers ignore it until you do.
+until they all use it. If a server is powered off, run the steps on it when it is back. After the
+forget step, the other servers ignore that server until it has switched to the new secret.
 
 bootstrap rotate encryption replaces the key that the API servers use to encrypt Secrets in
-etcd. Run it once, on any control plane; it takes no input. It distributes the new key to all
-API servers, switches them to it, re-encrypts all Secrets and deletes the old key. Every API
-server can read every Secret throughout. The rotation takes a few minutes, and pauses with a
-message while a control plane is unreachable. If it is interrupted, run it again to resume.
-If the cluster does not encrypt Secrets yet, the command installs the first key, which restarts
-the API servers one at a time.
+etcd. Run it once, on any control plane; it takes no input. The command distributes a new key to
+all API servers, makes it the active key, re-encrypts all Secrets and deletes the old key. Every
+API server can read every Secret throughout. The rotation takes a few minutes, and pauses with a
+message while a control plane is unreachable. If it is interrupted, run the command again to
+resume. If the cluster does not encrypt Secrets yet, the command installs the first key and
+restarts the API servers one at a time.
 
 bootstrap rotate ca renews the Kubernetes CAs for ten years, keeping their keys. Run it once, on
-any control plane; bootstrap status warns you two years before they expire. The servers install
-the new certificates one at a time, during the maintenance window in spec.upkeep. The output
-lists the remaining manual steps: updating external kubeconfigs and restarting pods.
+any control plane; bootstrap status warns you two years before the CAs expire. The new
+certificates are installed on one server at a time, during the maintenance window in spec.upkeep.
+The output lists the remaining manual steps: updating external kubeconfigs and restarting pods.
 
 bootstrap rotate agent-ca replaces the CA that agents use to authenticate each other and, if the
 join policy is closed, the gossip key. Run it once, on any control plane, if a removed server or
-a snapshot may be compromised. It returns immediately; bootstrap status shows the progress.
+a snapshot may be compromised. The command returns immediately; bootstrap status shows progress.
 
 Without --yes, this is a dry run.
 

@@ -19,10 +19,11 @@ import (
 const statusHelp = `bootstrap status shows the state of every server, and what each one is waiting for. You can run
 it on any server.
 
-While the cluster is forming, the table shows the election (DECREE and VOTES). Once the cluster
-has formed, the first line is a summary, or the most urgent problem, prefixed with PROBLEM. The
-table then shows each server's Kubernetes version, Elastic IPs and earliest certificate expiry,
-and its address if that fits in 100 columns. Further problems and details follow the table.
+While the cluster is forming, the DECREE and VOTES columns show the election of the first control
+plane. Once the cluster has formed, the first line is a summary, or the most urgent problem,
+prefixed with PROBLEM. The table then shows each server's Kubernetes version, Elastic IPs and
+earliest certificate expiry. Addresses are included if the table fits in 100 characters per line.
+Further problems and details follow the table.
 
 Usage: bootstrap status [-o table|json] [--wide]
        bootstrap status --watch [--timeout TIME]

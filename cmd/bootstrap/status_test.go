@@ -97,7 +97,7 @@ func situations() map[string][]member.Status {
 			"no space left on device; free up 1024 KiB (see df -h, df -i) and the agent will continue automatically"}
 	clone := serverStatus("cp2", "10.99.14.11", "", member.RollCall, time.Second, forming)
 	clone.Waiting = cp1.Waiting
-	clone.Problem = "the state on this disk was created on hardware " + id("d") + ", but this server is " + id("b") + ": the disk was cloned or moved, or spec.identity.source was changed; " +
+	clone.Problem = "the state on this disk was created on hardware " + id("d") + ", but this server has hardware ID " + id("b") + ": the disk was cloned or moved, or spec.identity.source was changed; " +
 		"this server continues as a new instance"
 	spared := serverStatus("cp3", "10.99.14.13", member.ControlPlane, member.Ready, time.Hour, later)
 	spared.Cordoned = true

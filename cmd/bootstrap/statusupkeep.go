@@ -34,7 +34,7 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 		if !one.Restored.IsZero() {
 			tested = "last test restore " + roughly(now.Sub(one.Restored)) + " ago"
 		}
-		fmt.Fprintf(w, "snapshot: %s old, revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
+		fmt.Fprintf(w, "snapshot: %s old, etcd revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
 		if one.Recipients == 0 {
 			fmt.Fprintln(w, "WARNING: only the control planes can decrypt this snapshot, so it is unusable if they are all lost: set spec.upkeep.snapshots.recipients")
 		}

@@ -22,7 +22,7 @@ func TestStatusOfUpkeep(t *testing.T) {
 	if err := writeStatus(&out, serverList{Servers: []member.Status{cp1, w1}}, false); err != nil {
 		t.Fatal(err)
 	}
-	const want = `snapshot: 3 h old, revision 184233, 41.0 MB, on cp1, w1, S3; last test restore 6 days ago
+	const want = `snapshot: 3 h old, etcd revision 184233, 41.0 MB, on cp1, w1, S3; last test restore 6 days ago
 WARNING: only the control planes can decrypt this snapshot, so it is unusable if they are all lost: set spec.upkeep.snapshots.recipients
 WARNING: the cluster's CAs expire on 2037-02-01: run bootstrap rotate ca on a control plane
 cp1: this member was added as a learner
@@ -51,7 +51,7 @@ func TestStatusSkipsAMisdatedSnapshot(t *testing.T) {
 		{Member: member.Member{Name: "cp1"}, Time: ahead, Snapshots: member.SnapshotStatus{Newest: member.Snapshot{Time: ahead.Add(-9 * time.Hour), Revision: 1, SHA256: "a"}}},
 		{Member: member.Member{Name: "cp2"}, Time: now, Snapshots: member.SnapshotStatus{Newest: member.Snapshot{Time: now.Add(-3 * time.Hour), Revision: 2, SHA256: "b"}}},
 	})
-	if !strings.HasPrefix(out.String(), "snapshot: 3 h old, revision 2,") {
+	if !strings.HasPrefix(out.String(), "snapshot: 3 h old, etcd revision 2,") {
 		t.Errorf("got %q", out.String())
 	}
 }

@@ -17,8 +17,9 @@ import (
 )
 
 const supportHelp = `bootstrap support writes a support bundle with the status, check results, HTML report, journals,
-state files and plans. Keys are excluded. Known secrets, and values that look like secrets, are
-replaced with REDACTED. Names and addresses are kept. The command does not require the agent.
+state files and the plan files that configure muster's services. Keys are excluded. Known
+secrets, and values that look like secrets, are replaced with REDACTED. Names and addresses are
+kept. The command does not require the agent.
 
 Usage: bootstrap support [FILE] [--all]
 

@@ -20,8 +20,9 @@ import (
 
 const timelineHelp = `bootstrap timeline shows what each server did during one episode, and the critical path: the
 steps that determined its duration. An episode is a period in which at least one server was busy
-or not ready. The default is the latest episode. Pass a KIND for the latest one of that kind, or
-a NUMBER from --list. All times use this server's clock.
+or not ready. By default, the latest episode is shown. To select another, pass a NUMBER from
+--list, or a KIND such as upgrade for the latest episode of that kind. All times use this
+server's clock.
 
 Usage: bootstrap timeline [KIND|NUMBER] [--svg] [--list] [-o text|json]
 

@@ -62,8 +62,9 @@ var agentCommand = cli.Command{
 	},
 }
 
-const directoryHelp = `bootstrap directory runs this control plane's replica of the directory, which stores members,
-roles and turns. It runs in muster-directory.service, from a plan that the agent writes.
+const directoryHelp = `bootstrap directory runs this control plane's replica of the directory, the database that
+stores the cluster's members, their roles and the join lock. It runs in muster-directory.service
+and reads its settings from a plan file written by the agent.
 
 Usage: bootstrap directory [flags]
 
@@ -98,9 +99,9 @@ var directoryCommand = cli.Command{
 }
 
 const driveHelp = `bootstrap drive copies this server's metadata from a disk labelled config-2 or CIDATA to
-/run/muster/drive, where the agent and bootstrap metadata read it. It does not mount or write to
-the disk, and does not copy the user-data. The agent runs it in muster-drive.service if
-cloud-init has not read such a disk.
+/run/muster/drive, where the agent and the bootstrap metadata command read it. The disk is not
+mounted or written to, and the user-data is not copied. The agent runs bootstrap drive in
+muster-drive.service if cloud-init has not read such a disk.
 
 Usage: bootstrap drive [--to DIRECTORY]
 
@@ -151,8 +152,8 @@ var endPodsCommand = cli.Command{
 	},
 }
 
-const fenceHelp = `bootstrap fence checks whether a unit is allowed to start on this server. The units run it before
-they start. It is also safe to run manually.
+const fenceHelp = `bootstrap fence checks whether kubeadm init, the kubelet or the BGP speaker may start on this
+server. Their systemd units run the check before starting. It is also safe to run manually.
 
 Usage: bootstrap fence check-init|check-kubelet|check-announce
 
@@ -201,8 +202,9 @@ var fenceCommand = cli.Command{
 	},
 }
 
-const upgradeHelp = `bootstrap upgrade replaces this server's agent with the pinned version. The agent starts it in
-muster-upgrade.service during this server's upkeep turn. You do not need to run it manually.
+const upgradeHelp = `bootstrap upgrade replaces this server's agent with the version pinned in the spec. The agent
+runs the command in muster-upgrade.service when it is this server's turn to upgrade. You do not
+need to run it manually.
 The upgrade is rolled back if the new agent is not ready within three minutes, or if the
 directory fails to start with the new binary.
 

@@ -264,7 +264,7 @@ func (s summary) String() string {
 		}
 	}
 	if s.Join != "" {
-		line("join", "servers with this file join the cluster with CA %s", s.Join)
+		line("join", "servers configured with this file join the cluster with CA %s", s.Join)
 	}
 	line("kubernetes", "%s, pods %s, services %s", s.Kubernetes, strings.Join(s.PodRanges, " "), strings.Join(s.ServiceRanges, " "))
 	switch s.PodNetwork {

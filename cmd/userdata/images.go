@@ -107,7 +107,7 @@ func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) 
 	case a.File != "":
 		data, err := os.ReadFile(filepath.Join(l.source.from, a.File))
 		if err != nil {
-			return "", fmt.Errorf("%w; this path refers to the server image: copy the file to the same path on this machine, or under --from", err)
+			return "", fmt.Errorf("%w; this is a path in the server image: copy the file to the same path on this machine, or under --from", err)
 		}
 		return string(data), nil
 	}
@@ -146,7 +146,7 @@ func (l locker) kubernetesImages(ctx context.Context, spec cluster.Spec, was, lo
 // fetchKubeadm lays the one for this machine at a path, verified.
 func (l locker) fetchKubeadm(ctx context.Context, spec cluster.Spec, lock cluster.Lock, to string) error {
 	if runtime.GOOS != "linux" {
-		return errors.New("this requires kubeadm, which runs only on Linux; run the command on Linux or in a container")
+		return errors.New("kubeadm is required, but runs only on Linux; run the command on Linux or in a container")
 	}
 	wanted := spec.Wanted()
 	artifact := wanted[slices.IndexFunc(wanted, func(a cluster.Artifact) bool { return a.Name == "kubeadm" })]

@@ -19,10 +19,10 @@ import (
 var initCommand = cli.Command{
 	Name: "init", Args: "NAME [--dir DIR] [--servers N] [--control-planes K]", Words: cli.Any,
 	Summary: "create a commented cluster file and a secret",
-	Help: `Creates three files: cluster.yaml, with comments, a new random ID and example
-addresses to replace; NAME.secret (0600), the secret that servers use to form the
-cluster; and NAME.invite-key (0600), the key that signs invitations for servers added
-later. The command never prompts and never overwrites a file.
+	Help: `Creates three files. cluster.yaml is a commented cluster file with a new random ID,
+and example addresses that you must replace. NAME.secret (0600) contains the secret that
+servers use to form the cluster. NAME.invite-key (0600) contains the key that signs
+invitations for servers added later. The command never prompts or overwrites a file.
 
 Examples:
   userdata init k8s-bgp

@@ -26,10 +26,10 @@ var inviterCommand = cli.Command{
 	Name: "inviter", Args: "[-f FILE] [--invite-key FILE]", Words: cli.Any,
 	Summary: "print your public invitation key, creating the key if needed",
 	Help: `Prints the public part of the key that userdata render --join --for uses to sign
-invitations. Add it to spec.servers.enrol.inviters, then run bootstrap apply to update a
-running cluster. If there is no NAME.invite-key next to the cluster file, it is created
-(0600). The private key is never included in user-data. For a new cluster, userdata init
-creates the key and adds it to the cluster file.
+invitations. Add the public key to spec.servers.enrol.inviters, then run bootstrap apply
+to update a running cluster. If NAME.invite-key does not exist next to the cluster file,
+it is created (0600). The private key is never included in user-data. For a new cluster,
+userdata init creates the key and adds the public key to the cluster file.
 
 Examples:
   userdata inviter

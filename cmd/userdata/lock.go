@@ -42,8 +42,8 @@ pinning images until you remove "images:" from the lock file. Pinning a new Kube
 version requires Linux, because the command runs that version's kubeadm.
 
 With --from, files are read from a directory that is organised by URL host and path,
-as wget -x creates it. For a pod network image, the file is the output of crane
-manifest. Only --images still uses the network.
+as wget -x creates it. For a pod network image, the directory must contain the output
+of crane manifest. With --from, the network is used only for --images.
 
 Examples:
   userdata lock

@@ -19,8 +19,8 @@ var planCommand = cli.Command{
 	Name: "plan", Args: "[-f FILE] [--lock FILE] [-o text|json]", Words: cli.Any,
 	Summary: "preview server roles, and what happens if some servers never boot",
 	Help: `Previews the cluster that a cluster file describes: the role of each server, how many
-servers must be up before the cluster forms, what happens and what to do if some never
-boot, the listening ports, and the routes and BGP sessions.
+servers must be up before the cluster forms, the listening ports, and the routes and BGP
+sessions. Also shows what happens, and what to do, if some servers never boot.
 Values that depend on server metadata are marked as such.
 
 Examples:

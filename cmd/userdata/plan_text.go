@@ -51,7 +51,7 @@ func (f forecast) writeMembers(b *strings.Builder) {
 
 func (f forecast) writeQuorum(b *strings.Builder) {
 	if f.Join != "" {
-		fmt.Fprintf(b, "\nServers with this file join the cluster with CA %s; they never vote.\n", f.Join)
+		fmt.Fprintf(b, "\nServers configured with this file join the cluster with CA %s; they never vote.\n", f.Join)
 		return
 	}
 	who := "servers"
@@ -79,7 +79,7 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 		fmt.Fprintf(b, "(%d similar rows omitted; use -o json to see all)\n", left)
 	}
 	if k := f.ControlPlanes; k > 1 {
-		fmt.Fprintf(b, "Once it has formed, %s of %d may fail.\n", count((k-1)/2, "control plane"), k)
+		fmt.Fprintf(b, "Once the cluster has formed, %s of %d may fail.\n", count((k-1)/2, "control plane"), k)
 	}
 }
 
@@ -133,7 +133,7 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 		announces := map[string]string{
 			cluster.SpeakerBuiltin: "announced by muster-announce", cluster.SpeakerKubeVIP: "announced by kube-vip", cluster.SpeakerNone: "not announced",
 		}[ip.Announces]
-		fmt.Fprintf(b, "%s: on lo of each control plane whose API server is healthy, %s\n", ip.Address, announces)
+		fmt.Fprintf(b, "%s: assigned to lo on each control plane whose API server is healthy, %s\n", ip.Address, announces)
 	}
 	for _, p := range f.Pools {
 		announces := "announced by muster-announce"

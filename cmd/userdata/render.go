@@ -26,7 +26,7 @@ store it where only you can read it.
 
 All formats produce the same result on the server:
   cloud-config  for cloud-init
-  script        POSIX sh, for cloud-init with missing modules or other script runners
+  script        POSIX sh, for other script runners, or if cloud-init lacks modules
   mime          compressed cloud-config, for cloud-init on platforms with small size limits
   ignition      Ignition 3.4, for Flatcar, Fedora CoreOS and other systems without cloud-init
   dir           a directory tree, for an image: bootstrap bake --user-data DIR
@@ -37,17 +37,18 @@ use the same prefix in both commands.
 
 You can also render user-data for one role (--role), for one server (--server), or for
 each server in a list (--per-server). Per-server output is written to files in
---output-dir, or to standard output as one JSON object per line. All these servers take
+--output-dir, or to standard output as one JSON object per line. All servers still take
 part in the same vote. Their user-data differs only in control plane eligibility and,
-on the static platform, in the server's own description.
+on the static platform, in each server's metadata.
 
 With packetAPI discovery, the user-data also contains the API token, read from
 --api-token or from NAME.api-token next to the cluster file. Use a read-only token.
 
 Use --join for servers that join an existing cluster. They never vote, and only join the
-cluster with the given CA. Do not use it for founding servers. If the join policy is
-closed (spec.servers.enrol), --for and --servers add an invitation signed with
-NAME.invite-key. Each run creates a new invitation, shared by all servers in --per-server.
+cluster with the given CA. Do not use --join for the servers that form the cluster. If the
+join policy is closed (spec.servers.enrol), --for and --servers add an invitation signed
+with NAME.invite-key. Each run creates a new invitation. With --per-server, all listed
+servers share that invitation.
 
 Examples:
   userdata render > user-data

@@ -99,9 +99,10 @@ Kubernetes does not use the secret, so its API, nodes and pods keep running.
      Then remove %s.
 A server rejects a step until all reachable servers have completed the previous one.
 If a server is powered off, run the steps on it when it is back; after step 3, the other
-servers ignore it until you do.
-Rotation does not revoke issued certificates (list members with bootstrap status, and
-revoke one with bootstrap remove NAME) or protect gossip that was already recorded.
+servers ignore that server until it has switched to the new secret.
+Rotation does not revoke issued certificates or protect previously captured gossip
+traffic. To revoke a member's certificate, run bootstrap remove NAME (bootstrap status
+lists the members).
 An attacker who joined as a control plane has the cluster's keys; in that case, you
 must create a new cluster.
 `

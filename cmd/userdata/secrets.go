@@ -170,8 +170,8 @@ func parsed(where string, data []byte, parse func([]byte) (cluster.Secret, error
 // warnOfReaders says once what reading user-data allows (docs/threat-model.md).
 func warnOfReaders(w io.Writer, c cluster.Cluster) {
 	if c.Spec.Servers.Enrol.By == cluster.EnrolKnown {
-		fmt.Fprintf(w, "note: anyone who can read this user-data can impersonate a server of %s while the cluster forms, and join in place of a missing founding server for 24 hours. Protect it like admin.conf until then\n", c.Metadata.Name)
+		fmt.Fprintf(w, "note: anyone who can read this user-data can impersonate a server of %s while the cluster forms, and join in place of a missing founding server for 24 hours. Until then, protect the user-data like admin.conf\n", c.Metadata.Name)
 		return
 	}
-	fmt.Fprintf(w, "note: anyone who can read this user-data can impersonate a server of %s: they can vote while the cluster forms and join it later, even as a control plane if one is missing. Protect it like admin.conf\n", c.Metadata.Name)
+	fmt.Fprintf(w, "note: anyone who can read this user-data can impersonate a server of %s: they can vote while the cluster forms and join it later, even as a control plane if one is missing. Protect the user-data like admin.conf\n", c.Metadata.Name)
 }

@@ -124,9 +124,9 @@ func decide(s State, list string, revision uint64, me string, first bool, silent
 	case s.List == list && s.Done:
 		return rest, ""
 	case s.List != "" && s.List != list && revision < s.Revision:
-		return rest, fmt.Sprintf("the control planes are applying the add-ons of revision %d; this server is not applying any", s.Revision)
+		return rest, fmt.Sprintf("the control planes are applying the add-ons of spec revision %d, so this server is skipping add-ons", s.Revision)
 	case s.List != "" && s.List != list && revision == s.Revision:
-		return rest, "the cluster's add-on list differs from this server's cluster file, so this server is not applying any; use bootstrap apply to change the list for the whole cluster"
+		return rest, "the cluster's add-on list differs from the list in this server's cluster file, so this server is skipping add-ons; use bootstrap apply to change the list for the whole cluster"
 	case s.Holder == me || s.Holder == "" && first || silent >= takeOver:
 		return work, ""
 	case s.Holder == "":

@@ -31,7 +31,7 @@ func TestDecide(t *testing.T) {
 		{"a later revision, mine", State{List: "m", Revision: 2, Holder: "me", Done: true}, false, 0, work, ""},
 		{"a later revision, another's", State{List: "m", Revision: 2, Holder: "b", Done: true}, true, takeOver - 1, wait, "instance b to apply"},
 		{"a later revision, another's that is gone", State{List: "m", Revision: 2, Holder: "b", Done: true}, false, takeOver, work, ""},
-		{"an earlier revision", State{List: "m", Revision: 4, Holder: "me"}, true, takeOver, rest, "of revision 4; this server is not applying any"},
+		{"an earlier revision", State{List: "m", Revision: 4, Holder: "me"}, true, takeOver, rest, "of spec revision 4, so this server is skipping add-ons"},
 		{"another's", State{List: "l", Holder: "b"}, true, takeOver - 1, wait, "instance b to apply"},
 		{"another's that stands still", State{List: "l", Holder: "b"}, false, takeOver, work, ""},
 	}

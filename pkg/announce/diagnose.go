@@ -57,7 +57,7 @@ func reason(p plan.Peer, f facts) (text string, pending bool) {
 	}
 	switch {
 	case !f.sourceHere:
-		return fmt.Sprintf("source address %s is not assigned to any interface on this server; the metadata and the network configuration disagree: correct one of them", p.Source), false
+		return fmt.Sprintf("source address %s is not assigned to any interface on this server; correct the metadata or the network configuration", p.Source), false
 	case errors.Is(f.routeErr, unix.ENETUNREACH) || errors.Is(f.routeErr, unix.EHOSTUNREACH) || has("network is unreachable"):
 		return fmt.Sprintf("no route to %s; the agent should add one through the private gateway (see journalctl -u muster)", p.Address), false
 	case f.note != notification{}:

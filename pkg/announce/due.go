@@ -61,9 +61,9 @@ func (c conditions) due() (want []netip.Prefix, why []string) {
 // crowded is the reason of an address for which there is no room.
 func crowded(most, kept int) string {
 	if kept == 0 {
-		return fmt.Sprintf("prefix limit reached: the routers accept %d, and %d are announced", most, most)
+		return fmt.Sprintf("prefix limit reached: the routers accept %d prefixes, and %d are announced", most, most)
 	}
-	return fmt.Sprintf("prefix limit reached: the routers accept %d, with %d announced and %d reserved for Elastic IPs", most, most-kept, kept)
+	return fmt.Sprintf("prefix limit reached: the routers accept %d prefixes, with %d announced and %d reserved for Elastic IPs", most, most-kept, kept)
 }
 
 // against says what keeps the address of a Service back, apart from the number of

@@ -48,10 +48,10 @@ func TestDue(t *testing.T) {
 		}, []netip.Prefix{a, b, svc(2)}, []string{"withheld", ""}},
 		{"the limit counts each family, Elastic IPs first", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes = services(svc(1), svc(2), six), 3
-		}, []netip.Prefix{a, b, svc(1), six}, []string{"", "prefix limit reached: the routers accept 3, and 3 are announced", ""}},
+		}, []netip.Prefix{a, b, svc(1), six}, []string{"", "prefix limit reached: the routers accept 3 prefixes, and 3 are announced", ""}},
 		{"an Elastic IP keeps its place", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes, c.healthy = services(svc(1), svc(2)), 3, false
-		}, []netip.Prefix{svc(1)}, []string{"", "prefix limit reached: the routers accept 3, with 1 announced and 2 reserved for Elastic IPs"}},
+		}, []netip.Prefix{svc(1)}, []string{"", "prefix limit reached: the routers accept 3 prefixes, with 1 announced and 2 reserved for Elastic IPs"}},
 		{"a Service without a pod does not", func(c *conditions) {
 			c.plan.Services, c.plan.MaxPrefixes = services(svc(1), svc(2)), 3
 			c.plan.Services[0].HealthURL = port

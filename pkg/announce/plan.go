@@ -86,7 +86,7 @@ func check(p plan.Announcement) error {
 	}
 	bad(p.Version == plan.AnnouncementVersion || p.Version == plan.ServicesVersion,
 		"version %d, expected %d or %d", p.Version, plan.AnnouncementVersion, plan.ServicesVersion)
-	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in version %d, but requires version %d", p.Version, plan.ServicesVersion)
+	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in a version %d plan, but requires version %d", p.Version, plan.ServicesVersion)
 	bad(p.RouterID.Is4() && !p.RouterID.IsUnspecified(), "routerID %q, expected an IPv4 address", p.RouterID)
 	bad(p.AS != 0, `field "as" is 0, expected this server's AS number`)
 	bad(len(p.Peers) > 0, "no peers: the metadata has no bgp_neighbors for an address of this server")

@@ -81,7 +81,7 @@ func (a *announcer) tryServices(ctx context.Context, p plan.Announcement) bool {
 	a.unready = ""
 	a.log.Info("Services are reachable from this server", "url", p.ServiceURL)
 	if err := os.WriteFile(a.worked, nil, 0o600); err != nil {
-		a.log.Warn("cannot record that Services are reachable; after a speaker restart, their addresses will not be announced until the next probe", "err", err)
+		a.log.Warn("cannot record that Services are reachable; after a speaker restart, Service addresses will not be announced until the next probe", "err", err)
 	}
 	return true
 }

@@ -77,7 +77,7 @@ func (it item) hasSize(size int64) bool { return size == it.Size || it.Size == 0
 func (s *Store) item(p cluster.Pin) (item, error) {
 	it := item{name: p.Name, Digest: p.For(s.Arch)}
 	if it.SHA256 == "" {
-		return it, fmt.Errorf("%s is not pinned for %s: add the architecture to spec.artifacts.architectures, run userdata lock, and render again", p.Name, s.Arch)
+		return it, fmt.Errorf("%s is not pinned for %s: add the architecture to spec.artifacts.architectures, run userdata lock, and render the user-data again", p.Name, s.Arch)
 	}
 	for _, u := range p.URLs {
 		it.urls = append(it.urls, strings.ReplaceAll(u, "ARCH", s.Arch))

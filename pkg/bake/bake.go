@@ -251,7 +251,7 @@ func (l layer) note(dir string) error {
 		}
 	}
 	if rest != nil {
-		l.report.Notes = append(l.report.Notes, "not installed, because no unit uses them: "+strings.Join(rest, ", "))
+		l.report.Notes = append(l.report.Notes, "not installed, because no systemd unit uses these files: "+strings.Join(rest, ", "))
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func TestBakeLaysEverythingOnce(t *testing.T) {
 			"/opt/cni/bin/loopback",
 			"/usr/local/sbin/runc",
 		},
-		Notes: []string{"not installed, because no unit uses them: kube-apiserver"},
+		Notes: []string{"not installed, because no systemd unit uses these files: kube-apiserver"},
 	}
 	if diff := cmp.Diff(want, first); diff != "" {
 		t.Errorf("first bake (-want +got):\n%s", diff)

@@ -33,7 +33,7 @@ type trace struct {
 // Membership is not removable: it may be the last copy of a vote or of a
 // cluster's data, and whoever bakes from such a disk took the wrong one.
 const (
-	remedyMember = "use an image that never joined a cluster, or remove the path if that server no longer exists"
+	remedyMember = "use an image of a server that never joined a cluster, or remove the path if the original server no longer exists"
 	remedyClean  = "use --clean to remove it; each server creates its own at first boot"
 )
 
@@ -64,7 +64,7 @@ var traces = []trace{
 	{globs: []string{"etc/nvme/hostid", "etc/nvme/hostnqn"}, removable: false, counts: notEmpty,
 		says: "an NVMe host ID: targets treat servers with the same ID as one host"},
 	{globs: []string{"var/lib/muster/elect/*", "var/lib/muster/journal", "var/lib/muster/pki/*", "var/lib/muster/directory/*", "var/lib/muster/device.json"},
-		says: "muster server state: two servers that share a vote can create two clusters"},
+		says: "muster server state: servers that share this state can vote twice and create two clusters"},
 	{globs: []string{"etc/kubernetes/*.conf", "etc/kubernetes/pki/*", "etc/kubernetes/manifests/*"},
 		says: "a node's Kubernetes credentials or manifests"},
 	{globs: []string{"var/lib/kubelet/pki/*"},

@@ -135,7 +135,7 @@ func TestOrderAnUpgrade(t *testing.T) {
 		}
 		want := []string{
 			"This upgrades Kubernetes from v1.36.8 to v1.37.1, one server at a time: cp1. The upgrade starts after every server has downloaded the new version and an etcd snapshot has been saved.",
-			"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in its ConfigMaps and in /etc/kubernetes/patches are preserved.",
+			"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in kubeadm's ConfigMaps and in /etc/kubernetes/patches are preserved.",
 			"WARNING: these changes on cp1 will be lost unless you add them as patches: etcd.yaml --log-level.",
 			"WARNING: clients still use APIs that are removed in v1.37.1: policy/v1beta1 podsecuritypolicies. Migrate them first; the audit log identifies the clients.",
 			"Clients still use APIs that will be removed in a later version: x.k8s.io/v1 xs (removed in v1.40).",

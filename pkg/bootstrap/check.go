@@ -63,7 +63,7 @@ func CheckInit(t Traces) error {
 	switch {
 	case !t.Stands || t.StandsEpoch != epoch:
 		return fmt.Errorf("GO for epoch %d has not been confirmed by enough servers since boot: "+
-			"it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)", epoch)
+			"this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)", epoch)
 	case t.CAHash == "":
 		return errors.New("/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
 			"run systemctl restart muster to install the correct CA and start this unit")
@@ -91,7 +91,7 @@ func (t Traces) checkHardware() error {
 	}
 	was := t.State.Hardware
 	if is := (election.Hardware{HW: was.HW, MACs: t.Cards}); !was.Same(is) {
-		return fmt.Errorf("this disk contains a node from a server with network cards %s, but this server has %s: the disk was cloned or moved, or all network cards were replaced; "+
+		return fmt.Errorf("this disk contains Kubernetes data from a server with network cards %s, but this server has %s: the disk was cloned or moved, or all network cards were replaced; "+
 			"the kubelet, kubeadm and the BGP speaker will not start; run bootstrap reset --yes and reboot to join as a new server", strings.Join(was.MACs, " "), strings.Join(t.Cards, " "))
 	}
 	return nil
@@ -110,7 +110,7 @@ func supersededError(s election.State) error {
 	if leader, epoch, ok := s.Leader(); ok {
 		text += fmt.Sprintf(": %s is now the leader of epoch %d", leader.Name, epoch)
 	}
-	return errors.New(text + "; the node on this server is no longer valid; run bootstrap reset --yes and reboot")
+	return errors.New(text + "; Kubernetes will not start on this server; run bootstrap reset --yes and reboot")
 }
 
 func notElectedError(s election.State) error {
@@ -144,27 +144,27 @@ func CheckStart(t Traces) error {
 		s = &election.State{} // the state was lost, or the cluster was not formed by this election
 	}
 	if slices.Contains(s.VoidCAs(), t.CAHash) {
-		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s and was superseded: the node on this server is no longer valid and will not start; "+
+		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s and was superseded: Kubernetes will not start on this server; "+
 			"see bootstrap status for how to join the cluster", t.CAHash)
 	}
 	if s.IsSealed() {
 		if t.CAHash != "" && t.CAHash != s.Sealed.CAHash {
 			return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the cluster was sealed with %s: "+
-				"the node on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot", t.CAHash, s.Sealed.CAHash)
+				"the Kubernetes data on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot", t.CAHash, s.Sealed.CAHash)
 		}
 		return nil
 	}
 	if !s.HoldsGo() {
 		if t.CAHash != "" && t.InitStarted && !t.WasSealed {
-			return errors.New("kubeadm init was started on this server, but its fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
-				"the node may have been superseded, and will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot")
+			return errors.New("kubeadm init was started on this server, but the fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
+				"this server may have been superseded, so Kubernetes will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot")
 		}
 		return nil // defer to Kubernetes
 	}
 	_, epoch, _ := s.Leader()
 	if !t.Stands || t.StandsEpoch != epoch {
 		return fmt.Errorf("this server holds GO for epoch %d, which is not sealed and has not been confirmed by enough servers since boot: "+
-			"another server may have superseded it, so the node will not start until they respond (see bootstrap status for the missing servers)", epoch)
+			"this server may have been superseded, so Kubernetes will not start until enough servers respond (see bootstrap status for the missing servers)", epoch)
 	}
 	return nil
 }

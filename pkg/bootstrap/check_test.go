@@ -107,9 +107,9 @@ func TestCheckInit(t *testing.T) {
 		{"an earlier instance on this disk was chosen", chosen(func(t *Traces) { t.State.Inst = cp2Inst }),
 			"cp1 (10.99.14.9) was elected to run kubeadm init in epoch 0, not this server: running it on this server would create a second cluster"},
 		{"not confirmed since this boot", chosen(func(t *Traces) { t.Stands = false }),
-			"GO for epoch 0 has not been confirmed by enough servers since boot: it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
+			"GO for epoch 0 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"an older GO was confirmed", chosen(func(t *Traces) { t.State = holder(leads(cp2), abdicate) }),
-			"GO for epoch 1 has not been confirmed by enough servers since boot: it may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
+			"GO for epoch 1 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"no CA", chosen(func(t *Traces) { t.CAHash = "" }),
 			"/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
 				"run systemctl restart muster to install the correct CA and start this unit"},
@@ -130,15 +130,15 @@ func TestCheckInit(t *testing.T) {
 func TestCheckStart(t *testing.T) {
 	unconfirmed := func(epoch string) string {
 		return "this server holds GO for epoch " + epoch + ", which is not sealed and has not been confirmed by enough servers since boot: " +
-			"another server may have superseded it, so the node will not start until they respond (see bootstrap status for the missing servers)"
+			"this server may have been superseded, so Kubernetes will not start until enough servers respond (see bootstrap status for the missing servers)"
 	}
-	const void = "the CA in /etc/kubernetes/pki has hash sha256:1111 and was superseded: the node on this server is no longer valid and will not start; " +
+	const void = "the CA in /etc/kubernetes/pki has hash sha256:1111 and was superseded: Kubernetes will not start on this server; " +
 		"see bootstrap status for how to join the cluster"
-	const lost = "kubeadm init was started on this server, but its fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
-		"the node may have been superseded, and will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot"
+	const lost = "kubeadm init was started on this server, but the fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
+		"this server may have been superseded, so Kubernetes will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot"
 	superseded := func(t *Traces) { t.State = state(leads(me), goValue, leads(cp2), goValue) }
 	const mark = "this disk contains a node from hardware 1"
-	const moved = "this disk contains a node from a server with network cards 02:00:00:00:00:0a, but this server has 02:00:00:00:00:0b: the disk was cloned or moved, or all network cards were replaced; " +
+	const moved = "this disk contains Kubernetes data from a server with network cards 02:00:00:00:00:0a, but this server has 02:00:00:00:00:0b: the disk was cloned or moved, or all network cards were replaced; " +
 		"the kubelet, kubeadm and the BGP speaker will not start; run bootstrap reset --yes and reboot to join as a new server"
 	cards := func(was, is string) func(*Traces) {
 		return func(t *Traces) {
@@ -186,6 +186,6 @@ func TestCheckStart(t *testing.T) {
 		{"sealed, no CA here yet", chosen(func(t *Traces) { seal(t); t.CAHash = "" }), ""},
 		{"sealed with another CA: superseded", chosen(func(t *Traces) { seal(t); t.CAHash = checkCA2 }),
 			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the cluster was sealed with sha256:1111: " +
-				"the node on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot"},
+				"the Kubernetes data on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot"},
 	})
 }

@@ -126,7 +126,7 @@ func TestMissingIsInStatus(t *testing.T) {
 func TestOriginIsInStatus(t *testing.T) {
 	inWorld(t, 2, 0, func(t *testing.T, w *world) {
 		cp1 := w.named("cp1")
-		cp1.origin = "the state on this disk was created on hardware a, but this server is b: the disk was cloned or moved"
+		cp1.origin = "the state on this disk was created on hardware a, but this server has hardware ID b: the disk was cloned or moved"
 		cp1.prepareFails = 5
 		w.boot("cp1")
 		pass(2 * time.Second)

@@ -32,7 +32,7 @@ func TestJoiningServers(t *testing.T) {
 		pass(time.Hour)
 		w.says("cp1", member.RollCall, "no leader yet: 2 of 2 votes needed, 1 present, missing: 1 server that never responded")
 		for _, name := range []string{"w8", "w9"} {
-			w.says(name, member.RollCall, "this server is joining the cluster with CA "+w.named(name).joinCA+" and is waiting for one of its servers to become reachable; check")
+			w.says(name, member.RollCall, "this server is joining the cluster with CA "+w.named(name).joinCA+" and is waiting for a server in that cluster to become reachable; check")
 		}
 		w.wantNoProblem(t, "cp1", "w8", "w9")
 

@@ -42,7 +42,7 @@ func WeighReset(l Life, force bool) (danger []string, err error) {
 		danger = append(danger, "DANGER: this server's etcd member is removed only if its API server is still responding. Otherwise a dead member remains, and losing one more server may stop the cluster.",
 			"DANGER: if this is the only control plane, the cluster is permanently lost, unless you restore it from an etcd snapshot on another server or in S3. That requires the age identity for one of spec.upkeep.snapshots.recipients, and loses all changes since the snapshot (see docs/restore.md).")
 	case l.isActiveNode():
-		err = fmt.Errorf("%w: this server is a worker node in the cluster: remove it with bootstrap leave; if you have already removed it, or do not need to, run bootstrap reset --force", agent.ErrRefused)
+		err = fmt.Errorf("%w: this server is a worker node in the cluster: remove it with bootstrap leave; if it has already been removed, or to skip the removal, run bootstrap reset --force", agent.ErrRefused)
 		danger = append(danger, "DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.")
 	case s != nil && !s.IsSealed() && !s.Superseded() && s.HoldsGo():
 		err = fmt.Errorf("%w: this server was elected to create the first control plane, and no other server may do so; to elect another, run bootstrap reset --force on this server, then bootstrap supersede on another server", agent.ErrRefused)

@@ -76,13 +76,13 @@ func (a *Agent) tryResolveIdentity() (Settled, error) {
 // stopNodeUnits stops the units of a node that was superseded or belongs to another server. It runs before
 // this server contacts any peer, because that node must never come up, alone or with others.
 func (a *Agent) stopNodeUnits(ctx context.Context) error {
-	return a.session.Board.WaitFor(ctx, "the units of the invalid node on this server to stop", func(ctx context.Context) error {
+	return a.session.Board.WaitFor(ctx, "the Kubernetes units from a previous installation to stop", func(ctx context.Context) error {
 		return errors.Join(a.Speaker.Stop(ctx), a.Directory.Stop(ctx), a.Kubernetes.StandDown(ctx))
 	})
 }
 
 func (a *Agent) supersededNodeError(d election.Decree) error {
-	return fmt.Errorf("the node on this server uses CA %s, which was superseded by an operator: %s is the leader of epoch %d with CA %s; "+
+	return fmt.Errorf("Kubernetes on this server uses CA %s, which was superseded by an operator: %s is the leader of epoch %d with CA %s; "+
 		"the kubelet, kubeadm and the BGP speaker will not start; to join the cluster, run bootstrap reset --yes and reboot",
 		a.Kubernetes.NodeCA(), d.Leader.Name, d.Epoch, d.Leader.CAHash)
 }

@@ -160,7 +160,7 @@ func TestRemoveMember(t *testing.T) {
 		w.named(victim).promoted = false
 		w.mu.Unlock()
 		told, err := remove(false, victim)
-		for _, part := range []string{"a control-plane, will be removed from the directory", "directory replica (voter) will be removed", "kubectl delete node " + victim, "DANGER: the number of directory voters will drop to 2", "DANGER: its disk still contains all CA keys", "DANGER: this instance can never rejoin"} {
+		for _, part := range []string{"a control-plane, will be removed from the directory", "directory replica (voter) will be removed", "kubectl delete node " + victim, "DANGER: the number of directory voters will drop to 2", "DANGER: the server's disk still contains all CA keys", "DANGER: this instance can never rejoin"} {
 			if !strings.Contains(told, part) {
 				t.Errorf("the plan lacks %q: %s", part, told)
 			}

@@ -13,7 +13,7 @@ type rule struct {
 // goes. A test holds it to the types, so that whoever adds a field thinks of those that have
 // it not.
 var rules = table([]group{
-	{NewCluster, "a different version requires a different muster release", `apiVersion kind`},
+	{NewCluster, "a different file format requires a different muster release", `apiVersion kind`},
 	{NewCluster, "the cluster name is also used in kubeconfigs", `metadata.name`},
 	{NewCluster, "identifies the cluster: servers with a different ID cannot join", `spec.id`},
 	{NewCluster, "servers with different secrets cannot communicate; use `bootstrap rotate` to change the secret on running servers", `secret`},
@@ -31,10 +31,10 @@ var rules = table([]group{
 		`spec.kubernetes.imageRepository spec.kubernetes.featureGates spec.kubernetes.apiServer.* spec.kubernetes.controllerManager.*
 		spec.kubernetes.scheduler.* spec.kubernetes.etcd.* spec.kubernetes.audit.log spec.kubernetes.audit.maxAge spec.kubernetes.audit.maxBackups spec.kubernetes.audit.maxSize`},
 	{Apply, "control planes add new names to their API server certificates, one at a time; removed names stay in the certificates", `spec.kubernetes.certSANs`},
-	{Apply, "written to a file on each control plane, which the API server reloads within a minute", `spec.kubernetes.oidc.*`},
+	{Apply, "written to a file on each control plane; the API server reloads the file within a minute", `spec.kubernetes.oidc.*`},
 	{Apply, "written to a file that the API server reads at startup: run `crictl stop $(crictl ps -q --name kube-apiserver)` on one control plane at a time",
 		`spec.kubernetes.audit.policy.*`},
-	{NewCluster, "all servers must use the same ports at the same time, and the directory stores its port with each address",
+	{NewCluster, "all servers must use the same ports at the same time, and the directory's port is stored in the address of each replica",
 		`spec.ports.gossip spec.ports.agents spec.ports.enrolment spec.ports.directory`},
 
 	{NewServers, "installed at first boot; existing servers are not changed",
@@ -52,16 +52,16 @@ var rules = table([]group{
 	{NewServers, "used only by `userdata render`", `spec.secretFrom.exec spec.secretFrom.env spec.secretFrom.file`},
 	{NewServers, "selects the cluster that servers with this user-data join", `spec.join.ca`},
 	{NewServers, "admits the servers that boot with this user-data", `spec.join.invitation`},
-	{NewServers, "an existing server would get a new identity: do not change its cluster file", `spec.identity.source spec.static[].id`},
-	{NewServers, "fixed when a server joins; to change it, remove the server and join it again",
+	{NewServers, "an existing server would get a new identity: do not change this field on existing servers", `spec.identity.source spec.static[].id`},
+	{NewServers, "cannot be changed after a server has joined: remove the server, then add it again",
 		`spec.static[].hostname spec.static[].addresses[] spec.static[].addresses[].address spec.static[].addresses[].public`},
 
 	{Apply, "eligible servers that join later become control planes until this number is reached; existing workers stay workers", `spec.servers.controlPlanes`},
-	{Apply, "kubeadm's taint and load balancer label are removed from or restored on control plane nodes when the change is applied; running pods are not evicted", `spec.servers.workloads`},
+	{Apply, "the taint and the load balancer exclusion label that kubeadm sets on control plane nodes are removed or restored; running pods are not evicted", `spec.servers.workloads`},
 	{Apply, "labels and taints are updated on existing nodes; only those that muster set are removed", `spec.kubernetes.nodes[] spec.kubernetes.nodes[].*`},
-	{Apply, "afterwards, run `bootstrap rotate encryption --yes` on a control plane, which also encrypts existing Secrets; encryption cannot be disabled again", `spec.kubernetes.encryptSecrets`},
+	{Apply, "afterwards, run `bootstrap rotate encryption --yes` on a control plane to encrypt existing and new Secrets; encryption cannot be disabled later", `spec.kubernetes.encryptSecrets`},
 	{Apply, "takes effect when the agent restarts; operations in progress are completed", `spec.upkeep.window[] spec.upkeep.window[].* spec.upkeep.paused spec.upkeep.reboots spec.upkeep.maxUnavailable`},
-	{Apply, "takes effect when the agent restarts, which also restarts any drain in progress", `spec.upkeep.drain.*`},
+	{Apply, "takes effect when the agent restarts; any drain in progress starts again", `spec.upkeep.drain.*`},
 	{Apply, "takes effect from the next snapshot", `spec.upkeep.snapshots.*`},
 	{Apply, "takes effect when the control plane agents restart", `spec.servers.replace.by spec.servers.replace.after`},
 	{Apply, `takes effect immediately and does not affect existing members; if set to "known", gossip switches to the member key`, `spec.servers.enrol.by`},
@@ -76,7 +76,7 @@ var rules = table([]group{
 	{Apply, "the agent updates addresses and routes when it restarts", `spec.static[].addresses[].gateway
 		spec.static[].bgpNeighbors[] spec.static[].bgpNeighbors[].customerAS spec.static[].bgpNeighbors[].customerIP spec.static[].bgpNeighbors[].peerAS
 		spec.static[].bgpNeighbors[].peerIPs spec.static[].bgpNeighbors[].multihop spec.static[].bgpNeighbors[].md5`},
-	{Apply, "on restart, the agent starts the built-in speaker or installs kube-vip, and removes the other", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
+	{Apply, "on restart, the agent switches to the selected speaker (built-in or kube-vip) and removes any other that it installed", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
 	{Apply, "on restart, the agent adds the address to lo and announces it; new addresses are added to the API server certificates, one at a time",
 		`spec.network.elasticIPs[] spec.network.elasticIPs[].address spec.network.elasticIPs[].on`},
 	{Apply, "with the built-in speaker, Services keep their addresses; with another speaker, run `bootstrap net render` again and apply the new configuration",
@@ -88,7 +88,7 @@ var rules = table([]group{
 	{Apply, `if set to "own", Services without a class are left to another load balancer, and their addresses are no longer announced`, `spec.network.loadBalancer.class`},
 	{Apply, "the agent updates the firewall when it restarts", `spec.network.firewall.mode spec.network.firewall.trusted spec.network.firewall.apiServerFrom spec.network.firewall.metadata
 		spec.network.firewall.allow[] spec.network.firewall.allow[].port spec.network.firewall.allow[].through spec.network.firewall.allow[].from`},
-	{Apply, "a control plane applies changed add-ons in order and deletes removed ones, except for Namespaces and CRDs",
+	{Apply, "a control plane applies changed add-ons in order and deletes the objects of removed add-ons, except for Namespaces and CRDs",
 		`spec.addons[] spec.addons[].name spec.addons[].file spec.addons[].url spec.addons[].sha256 spec.addons[].inline spec.addons[].timeout
 		spec.addons[].wait[] spec.addons[].wait[].rollout spec.addons[].wait[].condition spec.addons[].wait[].of spec.addons[].wait[].crd spec.addons[].wait[].namespace`},
 	{Apply, "on restart, the agent rewrites the containerd configuration and restarts containerd; containers keep running", `spec.containerd.extra`},
@@ -111,7 +111,7 @@ var firstOrNone = rules["spec.kubernetes.imageRepository"]
 var ordered = rule{Apply, "all servers download the new version and are then upgraded one at a time, control planes first"}
 
 // fewer is what fewer control planes mean: the one change by which servers leave.
-const fewer = "control planes in excess of %d are drained and permanently removed automatically, one at a time, as with `bootstrap leave`; `bootstrap apply` lists them"
+const fewer = "control planes in excess of %d are drained and permanently removed automatically, one at a time, as with `bootstrap leave`; `bootstrap apply` lists the affected servers"
 
 // group is a rule for several fields.
 type group struct {

@@ -26,7 +26,7 @@ type Artifacts struct {
 	Images []ImageArchive `yaml:"images,omitempty"`
 }
 
-// ArtifactVersions sets the versions of components other than Kubernetes, whose version is
+// ArtifactVersions sets the versions of components other than Kubernetes. For Kubernetes, set
 // kubernetes.version. The defaults are the versions that this muster release was built for.
 type ArtifactVersions struct {
 	// Agent is the muster release to install. If unset, the agent comes from agent.urls or from

@@ -30,7 +30,7 @@ type Cluster struct {
 	// cluster file. `userdata render` reads it from a separate file and adds it to the server's
 	// copy (/etc/muster/cluster.yaml, mode 0600).
 	Secret Secret `yaml:"secret,omitempty"`
-	// AcceptSecret is a second secret that the server accepts, but does not use, during secret
+	// AcceptSecret is a second secret that the server accepts from other servers during secret
 	// rotation. Only `bootstrap rotate` sets it, in the server's copy.
 	AcceptSecret Secret `yaml:"acceptSecret,omitempty"`
 	// APIToken is the token that packetAPI discovery uses to list devices. Must not be set in the
@@ -59,7 +59,7 @@ type Spec struct {
 	ID string `yaml:"id" required:"true" example:"5b0c6d1f9e2a47b88c3d4e5f60718293"`
 	// Platform is the source of server metadata (see docs/platforms.md). If set to `static`, only
 	// spec.static is used. If set to `auto`, the agent detects the platform, queries at most one
-	// service, and reports the result.
+	// metadata service, and reports the detected platform.
 	Platform       string         `yaml:"platform" required:"true" allowed:"auto packet ec2 openstack vultr hetzner latitude nocloud cloudinit static"`
 	MetadataSource MetadataSource `yaml:"metadata,omitempty"`
 	// Static describes individual servers. On the `static` platform, it must describe every server.
@@ -189,11 +189,12 @@ type Identity struct {
 	Source string `yaml:"source,omitempty" allowed:"auto mac metadata"`
 }
 
-// TimePolicy configures the clock check that a server must pass before GO.
+// TimePolicy configures the clock check that a server must pass before the vote that allows
+// `kubeadm init` to run.
 type TimePolicy struct {
 	// Require is the clock requirement. `sync` requires the kernel to report that the clock is
-	// synchronised. `peers` requires the clock to be within 5 s of the median of a quorum. `auto`
-	// starts with `sync` and falls back to `peers` after 60 s.
+	// synchronised. `peers` requires the clock to be within 5 s of the median time on a quorum of
+	// servers. `auto` starts with `sync` and falls back to `peers` after 60 s.
 	Require string `yaml:"require,omitempty" allowed:"auto sync peers"`
 }
 
@@ -222,8 +223,8 @@ type Kubernetes struct {
 	// /80 for each of 65,536 nodes.
 	PodSubnets []netip.Prefix `yaml:"podSubnets,omitempty"`
 	// ServiceSubnets are the Service CIDRs, at most one per address family, in the same order as
-	// podSubnets. muster listens on each server's private address in the first family. In a
-	// dual-stack cluster, each node has an address in both families.
+	// podSubnets. muster listens on each server's private address in the family of the first
+	// CIDR. In a dual-stack cluster, each node has an address in both families.
 	ServiceSubnets []netip.Prefix `yaml:"serviceSubnets,omitempty"`
 	// DNSDomain is the DNS domain used by Services.
 	DNSDomain string `yaml:"dnsDomain,omitempty"`
@@ -289,7 +290,7 @@ type Containerd struct {
 
 // Network configures the pod network, the addresses that servers announce, and the firewall.
 type Network struct {
-	// ElasticIPs are addresses that the routers forward to any server that announces them.
+	// ElasticIPs are addresses whose traffic the routers forward to any server that announces them.
 	ElasticIPs   []ElasticIP  `yaml:"elasticIPs,omitempty"`
 	BGP          BGP          `yaml:"bgp,omitempty"`
 	LoadBalancer LoadBalancer `yaml:"loadBalancer,omitempty"`

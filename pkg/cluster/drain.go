@@ -13,8 +13,8 @@ type Drain struct {
 	Timeout time.Duration `yaml:"timeout,omitempty"`
 	// OnTimeout is the action to take when the timeout expires. `retry` uncordons the node and
 	// tries again later. `wait` keeps the node cordoned and continues draining. `proceed` upgrades,
-	// reboots or removes the server with the remaining pods on it, unless one of them is protected.
-	// Default: retry.
+	// reboots or removes the server with the remaining pods on it, unless one of them is protected
+	// from eviction. Default: retry.
 	OnTimeout string `yaml:"onTimeout,omitempty" allowed:"retry wait proceed"`
 	// RetryAfter is the delay between a timeout and the next attempt, from 1m to 168h. Default:
 	// 1h.

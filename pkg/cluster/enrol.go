@@ -6,13 +6,14 @@ import "encoding/base64"
 // (see docs/joining.md).
 type Enrol struct {
 	// By selects the join policy. If set to `secret` (open), any server that has the user-data and
-	// access to the private network can join. If set to `known` (closed), a server needs known
-	// hardware, an invitation, an approval or, during the first 24 hours, an unclaimed founding
-	// server slot. Default: secret.
+	// access to the private network can join. If set to `known` (closed), a server must be listed
+	// in `hardware`, have an invitation or be approved. During the first 24 hours, a server can also
+	// join in place of a missing founding server. Default: secret.
 	By string `yaml:"by,omitempty" allowed:"secret known"`
-	// Hardware lists servers that can join without operator approval. An endorsement key, as
-	// printed by `bootstrap tpm`, must be proven by the server's TPM. A hardware ID (32 hex
-	// digits) cannot be verified: the first server that claims it is admitted, as a worker.
+	// Hardware lists servers that can join without operator approval. Each entry is the hash of a
+	// TPM endorsement key, as printed by `bootstrap tpm`, or a hardware ID (32 hex digits). For an
+	// endorsement key, the server's TPM must prove that it holds the key. A hardware ID cannot be
+	// verified: the first server that presents the ID is admitted, as a worker.
 	Hardware []string `yaml:"hardware,omitempty" example:"[4c4c454400513610804cb4c04f4a3132]"`
 	// Inviters are the public keys that are allowed to sign invitations. Print a key with
 	// `userdata inviter`.

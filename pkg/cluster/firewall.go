@@ -24,8 +24,8 @@ type Firewall struct {
 	// Metadata restricts access to the metadata service, which serves the user-data, including the
 	// cluster secret. If set to `root`, only processes running as root have access. By default,
 	// every process on the server has access, including hostNetwork pods, because cloud controllers
-	// require it. Other pods also have access on servers whose ports are not protected. Agents from
-	// the first release cannot read a file that sets this key.
+	// require it. Other pods also have access on servers where the firewall is disabled. Agents
+	// from the first muster release cannot read a file that sets this key.
 	Metadata string `yaml:"metadata,omitempty" allowed:"root"`
 }
 

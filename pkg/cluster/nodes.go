@@ -115,7 +115,7 @@ func (v *validator) nodeLabel(at, key, value string) {
 	v.nodeKey(at, key)
 	switch {
 	case slices.Contains(kubeletLabels, key):
-		v.errorf(at, "remove it", "is set by the kubelet, which would overwrite it")
+		v.errorf(at, "remove it", "is set by the kubelet, which would overwrite your value")
 	case key == controlPlaneRole:
 		v.errorf(at, "remove it; spec.servers determines which servers become control planes", "is reserved for control plane nodes and is set by kubeadm")
 	case value != "" && !nodeWord.MatchString(value):

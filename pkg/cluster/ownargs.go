@@ -30,7 +30,7 @@ func apiServerArgs(k Kubernetes) []ownArgs {
 	}
 	if k.EncryptSecrets {
 		own = append(own, ownArgs{"encryption-provider-config encryption-provider-config-automatic-reload",
-			"spec.kubernetes.encryptSecrets sets it; omit that key to use another provider, such as KMS"})
+			"this flag is set by spec.kubernetes.encryptSecrets; omit encryptSecrets to use another provider, such as KMS"})
 	}
 	return own
 }

@@ -318,7 +318,7 @@ func problemRows() []problemRow {
 			`14:14: spec.kubernetes.version: "v1.36" is not a valid version (use a full version such as v1.36.3; supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)`,
 		}},
 		{"version too old", good, "v1.36.3", "v1.35.2", []string{
-			"14:14: spec.kubernetes.version: v1.35.2 is too old: its kubeadm init waits for the endpoint, which is unreachable until init completes (use v1.35.8 or a later patch release)",
+			"14:14: spec.kubernetes.version: v1.35.2 is too old: in this version, kubeadm init waits for the endpoint, which is unreachable until init completes (use v1.35.8 or a later patch release)",
 		}},
 		{"version too new", good, "v1.36.3", "v1.38.0", []string{
 			"14:14: spec.kubernetes.version: v1.38.0 is not supported by this release of muster (supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)",
@@ -531,7 +531,7 @@ func problemRows() []problemRow {
 		}},
 		{"kube-vip", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip}", nil},
 		{"kube-vip without an EIP", staticFile, "  kubernetes:", "  network: {bgp: {controlPlane: kube-vip}}\n  kubernetes:", []string{
-			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
+			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker does not expose the password)",
 			"16:33: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip and an endpoint of others", good, "    endpoint: 147.75.194.92:6443\n    podSubnets: [172.16.0.0/12]\n    serviceSubnets: [192.168.0.0/16]\n  network:\n", "    endpoint: {address: 'api.example.net:6443', external: true}\n  network:\n    bgp: {controlPlane: kube-vip}\n", []string{
@@ -561,7 +561,7 @@ func problemRows() []problemRow {
 			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip shows the password", staticFile, "  kubernetes: {version: v1.37.0}\n", "  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n  kubernetes: {version: v1.37.0, endpoint: '147.75.194.92:6443'}\n", []string{
-			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker keeps it private)",
+			"15:92: warning: spec.static[0].bgpNeighbors[0].md5: kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system (the built-in speaker does not expose the password)",
 		}},
 		{"two sessions with one router", staticFile, "md5: hunter2}\n", "md5: hunter2}\n        - {customerAS: 65001, peerAS: 65530, peerIPs: [169.254.255.2]}\n", []string{
 			"16:56: spec.static[0].bgpNeighbors[1].peerIPs[0]: 169.254.255.2 is already a neighbour in spec.static[0].bgpNeighbors[0].peerIPs[1] (remove one of them: a router accepts one session per server)",
@@ -580,7 +580,7 @@ func problemRows() []problemRow {
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"services where every server announces the EIP", strings.Replace(good, "expect: 5", "expect: 3", 1), "  network:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}", []string{
-			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, where builtin holds the BGP sessions (raise spec.servers.expect above controlPlanes)",
+			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker for the Elastic IPs uses their BGP sessions (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools, wrong", good, "  network:", "  network:\n    bgp: {services: cilium, namespace: Kube_System}\n    loadBalancer:\n      pools:\n        - {name: Public, addresses: [147.75.40.9/29, 169.254.255.0/24, 11.0.0.0/8]}\n        - {name: a, addresses: []}\n        - {name: a, addresses: [fe80::/64]}", []string{
 			`19:40: spec.network.bgp.namespace: "Kube_System" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
@@ -607,7 +607,7 @@ func problemRows() []problemRow {
 		{"Calico on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: calico}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium beside our own speaker", staticFile, "  kubernetes:", "  network:\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", []string{
-			"18:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, where builtin holds the BGP sessions (raise spec.servers.expect above controlPlanes)",
+			"18:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker for the Elastic IPs uses their BGP sessions (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools without a neighbour of the family", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29, 2604:1380:1::/64]}]}\n  kubernetes:", []string{
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",

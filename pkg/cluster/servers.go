@@ -37,9 +37,9 @@ type Replace struct {
 	// Default: auto.
 	By string `yaml:"by,omitempty" allowed:"auto operator"`
 	// After is how long the previous instance must be unreachable, from 1m to 24h. Set it longer
-	// than your servers take to reboot. The delay protects against a hardware ID that two servers
-	// share, or that is spoofed by someone with the user-data. Gossip needs one minute to confirm
-	// that a server is down. Default: 10m.
+	// than your servers take to reboot. The delay prevents a running server from being replaced if
+	// another server has the same hardware ID, or if someone with the user-data spoofs that ID. Gossip
+	// needs one minute to confirm that a server is down. Default: 10m.
 	After time.Duration `yaml:"after,omitempty"`
 }
 

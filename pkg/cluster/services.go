@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// BGP configures which speakers announce which addresses. A server has one BGP session per
-// router, so the Service speaker does not run on servers where the control plane speaker holds
-// the sessions.
+// BGP configures which BGP speakers announce which addresses. A server has only one BGP session per
+// router. If `controlPlane` and `services` select different speakers, the speaker for Services
+// therefore does not run on servers where the `controlPlane` speaker uses the sessions.
 type BGP struct {
 	// ControlPlane is the speaker that announces the control plane's Elastic IPs: the built-in
 	// speaker, kube-vip as a static pod, or none. Default: `builtin` if any Elastic IPs are
@@ -23,9 +23,9 @@ type BGP struct {
 	// this limit. Default: 10 on the `packet` platform, whose routers close the session when the
 	// limit is exceeded; otherwise unlimited.
 	MaxPrefixes int `yaml:"maxPrefixes,omitempty" example:"10"`
-	// Namespace is the namespace in which the Service speaker that you install runs and reads its
-	// passwords. Default: metallb-system for MetalLB, calico-system for Calico, kube-system for
-	// Cilium.
+	// Namespace is the namespace in which you install the speaker selected in `services`. The speaker
+	// reads its BGP passwords from this namespace. Default: metallb-system for MetalLB, calico-system
+	// for Calico, kube-system for Cilium.
 	Namespace string `yaml:"namespace,omitempty"`
 }
 

@@ -33,8 +33,8 @@ spec:
     @WORKLOADS@
     # The servers that can become control planes. By default, all servers are eligible.
     # eligible: {hostname: "cp-*"} # or {tag: muster-role}, {list: [cp-1, cp-2, cp-3]}
-    # Closed join policy: after the cluster has formed, the secret only allows a join request. A server needs
-    # known hardware, an invitation (`userdata render --join --for 48h --servers 5`) or `bootstrap approve`.
+    # Closed join policy: after the cluster has formed, the secret alone is not enough to join. A server
+    # needs known hardware, an invitation (`userdata render --join --for 48h --servers 5`) or `bootstrap approve`.
     enrol:
       by: known
       # inviters: [] # `userdata inviter` prints a key

@@ -61,7 +61,7 @@ func wrongVersion(version string) (message, hint string) {
 	if oldest, known := oldestPatch[minor]; !known {
 		return version + " is not supported by this release of muster", "supported: " + AcceptedVersions
 	} else if patch < oldest {
-		return version + " is too old: its kubeadm init waits for the endpoint, which is unreachable until init completes", fmt.Sprintf("use v1.%d.%d or a later patch release", minor, oldest)
+		return version + " is too old: in this version, kubeadm init waits for the endpoint, which is unreachable until init completes", fmt.Sprintf("use v1.%d.%d or a later patch release", minor, oldest)
 	}
 	return "", ""
 }

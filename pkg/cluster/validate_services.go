@@ -36,7 +36,7 @@ func (v *validator) kubeVIP() {
 			if strings.ContainsAny(n.MD5.Reveal(), ":,") {
 				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change it on both ends, or set network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot parse")
 			} else if n.MD5 != "" {
-				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker keeps it private", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
+				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker does not expose the password", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func (v *validator) services() {
 		switch {
 		case bgp.Services == ServicesNone:
 		case bgp.HoldsControlPlanes() && (bgp.Services != ServicesBuiltin || bgp.ControlPlane != SpeakerBuiltin):
-			why = "where " + bgp.ControlPlane + " holds the BGP sessions"
+			why = "and the " + bgp.ControlPlane + " speaker for the Elastic IPs uses their BGP sessions"
 		case skips != "" && v.Spec.Servers.Workloads != WorkloadsAll:
 			why = "and " + skips + " skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers"
 			remedy = "set spec.servers.workloads: all"

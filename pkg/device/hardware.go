@@ -128,7 +128,7 @@ func (d Device) Describes(h Hardware) error {
 	if slices.ContainsFunc(theirs, func(mac string) bool { return slices.Contains(ours, mac) }) {
 		return nil
 	}
-	return fmt.Errorf("the metadata describes a different server: %s (%s) has MAC %s, but this machine has %s; correct its entry at the provider",
+	return fmt.Errorf("the metadata describes a different server: %s (%s) has MAC %s, but this machine has %s; correct the metadata at the provider",
 		d.Hostname, d.ID, strings.Join(theirs, ", "), strings.Join(ours, ", "))
 }
 

@@ -12,12 +12,12 @@ import (
 func (d Device) Kept(member Device, links []Link) (Device, []string) {
 	c := completion{links: links}
 	if member.ID != "" && member.ID != d.ID {
-		c.note("keeping ID %s instead of %q: the server joined with it", member.ID, d.ID)
+		c.note("keeping ID %s instead of %q: it cannot change after the server has joined", member.ID, d.ID)
 		d.ID = member.ID
 	}
 	was, err := NodeName(member.Hostname)
 	if is, _ := NodeName(d.Hostname); err == nil && is != was {
-		c.note("keeping hostname %s instead of %q: the server joined with it", was, d.Hostname)
+		c.note("keeping hostname %s instead of %q: it cannot change after the server has joined", was, d.Hostname)
 		d.Hostname = member.Hostname
 	}
 	for _, f := range []int{6, 4} {
@@ -28,7 +28,7 @@ func (d Device) Kept(member Device, links []Link) (Device, []string) {
 			continue
 		}
 		d = d.at(before)
-		c.note("keeping %s as the primary address: the server joined with it", own)
+		c.note("keeping %s as the primary address: the server joined the cluster with this address", own)
 	}
 	return d, c.notes
 }

@@ -52,7 +52,7 @@ func (d *diagnosis) quota(planes []member.Status) {
 	e := etcdOf(fullest)
 	remedy := "Delete objects or raise the quota"
 	if !etcdsize.NearQuota(e.SizeInUse, e.Quota) {
-		remedy = "Defragment it, unless upkeep has already scheduled that"
+		remedy = "Defragment the database, unless upkeep has already scheduled a defragmentation"
 	}
 	d.add(EtcdNearQuota, nil, fmt.Sprintf(`%s: etcd's database is at %d %% of its quota (%d of %d MiB, %d MiB in use). At 100 %% Kubernetes accepts no changes. %s: see docs/runbook.md, "etcd is full".`,
 		fullest.Name, percent(fullest), e.Size>>20, e.Quota>>20, e.SizeInUse>>20, remedy))
@@ -112,9 +112,9 @@ func quorumLost(planes []member.Status) (text string, lost bool) {
 	if !known || on >= need {
 		return "", false
 	}
-	first := fmt.Sprintf("Power on at least %d of them", need-on)
+	first := fmt.Sprintf("Power on at least %d of these servers", need-on)
 	if slices.ContainsFunc(missing, func(s member.Status) bool { return etcdOf(s).Down }) {
-		first = fmt.Sprintf("Bring at least %d of them back (if etcd does not start, see crictl ps -a and journalctl -u kubelet)", need-on)
+		first = fmt.Sprintf("Bring at least %d of these members back online (if etcd does not start, see crictl ps -a and journalctl -u kubelet)", need-on)
 	}
 	return fmt.Sprintf("etcd has %d of %d members and needs %d, so the Kubernetes API is unavailable: %s. %s %s. If they are permanently lost, run bootstrap restore on a control plane.", on, len(voters), need, absent(missing), stillWorks, first), true
 }
@@ -136,7 +136,7 @@ func degraded(planes []member.Status, explained func(member.Status) bool) (text 
 		case s.Time.IsZero() && !votes:
 			missing = append(missing, fmt.Sprintf("%s: power it on, or run bootstrap replace %s.", absence(s), s.Name))
 		case s.States().EtcdRejoining:
-			missing = append(missing, s.Name+" is rejoining etcd; if this takes more than two minutes, see its line in bootstrap status.")
+			missing = append(missing, s.Name+" is rejoining etcd; if this takes more than two minutes, check its state in bootstrap status.")
 		case !votes && s.Phase == member.Ready:
 			missing = append(missing, s.Name+` is running but is not an etcd member: see docs/restore.md, "Afterwards".`)
 		case votes && etcdOf(s).Down && s.Upkeep.State != member.UpkeepRunning:
@@ -157,7 +157,7 @@ func (d *diagnosis) directory(planes, silent []member.Status) {
 	const effect = "Servers cannot join, and upkeep is blocked."
 	switch on := len(planes) - len(silent); {
 	case on <= len(planes)/2:
-		d.addCoded(Directory, codeDirectoryNoMajority, nil, fmt.Sprintf("The directory has only %d of %d members. %s It recovers when the control planes return, or after a restore.", on, len(planes), effect))
+		d.addCoded(Directory, codeDirectoryNoMajority, nil, fmt.Sprintf("The directory has only %d of %d members. %s The directory recovers when the control planes are back online, or after a restore.", on, len(planes), effect))
 	case len(silent) > 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Health != nil && s.Health.Directory }):
 		// The request went to an unreachable control plane.
 	default:

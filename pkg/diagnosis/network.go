@@ -19,7 +19,7 @@ func (d *diagnosis) alone(servers []member.Status) bool {
 	if len(where(servers, func(s member.Status) bool { return s.Role == own[0].Role })) == 1 || etcdOf(own[0]).Leader {
 		return false // all of the other role are gone, which has a sentence of its own
 	}
-	d.add(Alone, own, fmt.Sprintf("%s cannot reach any of the %d other servers on the private network, although its link is up. Check the switch, VLAN, routes and firewalls. If the other servers are off, power them on. Use bootstrap restore only if the control planes are permanently lost.", own[0].Name, len(servers)-1))
+	d.add(Alone, own, fmt.Sprintf("%s cannot reach any of the %d other servers on the private network, although its network interface is up. Check the switch, VLAN, routes and firewalls. If the other servers are off, power them on. Use bootstrap restore only if the control planes are permanently lost.", own[0].Name, len(servers)-1))
 	return true
 }
 
@@ -28,7 +28,7 @@ func (d *diagnosis) doubles(servers []member.Status) {
 	for _, s := range servers {
 		for _, o := range servers {
 			if o.Health != nil && o.Address != s.Address && slices.Contains(o.Health.Addresses, s.Address) {
-				d.add(DoubleAddress, []member.Status{o, s}, fmt.Sprintf("Duplicate IP address: %s also has %s, which belongs to %s. Remove it from %[1]s (run ip address to find the interface).", o.Name, s.Address, s.Name))
+				d.add(DoubleAddress, []member.Status{o, s}, fmt.Sprintf("Duplicate IP address: %s also has %s, which belongs to %s. Remove the address from %[1]s (run ip address to find the interface).", o.Name, s.Address, s.Name))
 			}
 		}
 	}

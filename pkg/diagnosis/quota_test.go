@@ -19,7 +19,7 @@ func TestQuotaWarning(t *testing.T) {
 		{"below 80 %", member.EtcdStatus{Size: 799 * mib, Quota: 1000 * mib}, "", ""},
 		{"an earlier agent", member.EtcdStatus{}, "", ""},
 		{"full of data", member.EtcdStatus{Size: 850 * mib, SizeInUse: 840 * mib, Quota: 1000 * mib}, EtcdNearQuota, "cp2: etcd's database is at 85 % of its quota (850 of 1000 MiB, 840 MiB in use). At 100 % Kubernetes accepts no changes. Delete objects"},
-		{"fragmented", member.EtcdStatus{Size: 800 * mib, SizeInUse: 100 * mib, Quota: 1000 * mib}, EtcdNearQuota, "Defragment it"},
+		{"fragmented", member.EtcdStatus{Size: 800 * mib, SizeInUse: 100 * mib, Quota: 1000 * mib}, EtcdNearQuota, "Defragment the database"},
 		{"NOSPACE", member.EtcdStatus{Size: 1000 * mib, Quota: 1000 * mib, Full: true}, EtcdFull, "out of space"},
 	} {
 		var planes []member.Status

@@ -80,6 +80,6 @@ func (d *diagnosis) clocks(servers []member.Status) {
 		}
 	}
 	if len(wrong) > 0 {
-		d.addCoded(Clock, codeClockSkew, nil, "Clock skew detected: "+strings.Join(wrong, ", ")+". Certificates and tokens may be rejected. Check timedatectl on that server, and configure NTP.")
+		d.addCoded(Clock, codeClockSkew, nil, "Clock skew detected: "+strings.Join(wrong, ", ")+". Certificates and tokens may be rejected. Check timedatectl on the affected servers, and configure NTP.")
 	}
 }

@@ -108,7 +108,7 @@ func (a *admission) learn(rows []row) {
 	}
 	a.known = known
 	if err := writeAdmitted(a.file, known); err != nil {
-		a.warn("cannot save the list of control planes; it is only needed if all control planes start at the same time", err)
+		a.warn("cannot save the list of control planes; the saved list is only needed if all control planes start at the same time", err)
 	}
 }
 

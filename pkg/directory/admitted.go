@@ -97,7 +97,7 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 			return err
 		}
 		if n, err := result.RowsAffected(); err != nil || n == 0 && !ahead {
-			return errors.Join(err, fmt.Errorf("%w: another server used the admission first, or instance %s was removed or has a different key", ErrNotAdmitted, a.Inst))
+			return errors.Join(err, fmt.Errorf("%w: another server has already used this permission to join, or instance %s was removed or has a different key", ErrNotAdmitted, a.Inst))
 		}
 		if !a.Until.IsZero() {
 			if _, err := tx.ExecContext(ctx, termStatement, s.args(a.Fingerprint, string(a.By), a.Until.Unix(), a.Inviter)...); err != nil {

@@ -106,10 +106,10 @@ func makeDatabase(ctx context.Context, right Right, c Config, dir string) (err e
 	node, err := dqlite.New(dqlite.BootstrapID, c.Address.String(), dir, dqlite.WithBindAddress(socket),
 		dqlite.WithNetworkLatency(networkLatency), dqlite.WithSnapshotParams(snapshots()))
 	if err != nil {
-		return fmt.Errorf("create node: %w", err)
+		return fmt.Errorf("create the dqlite node: %w", err)
 	}
 	if err := node.Start(); err != nil {
-		return fmt.Errorf("start node: %w", err)
+		return fmt.Errorf("start the dqlite node: %w", err)
 	}
 	defer func() { err = errors.Join(err, node.Close()) }()
 	store, err := addresses(ctx, []string{c.Address.String()})

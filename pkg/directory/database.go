@@ -60,7 +60,7 @@ func addresses(ctx context.Context, list []string) (client.NodeStore, error) {
 	}
 	store := client.NewInmemNodeStore()
 	if err := store.Set(ctx, nodes); err != nil {
-		return nil, fmt.Errorf("store node addresses: %w", err)
+		return nil, fmt.Errorf("store the dqlite node addresses: %w", err)
 	}
 	return store, nil
 }

@@ -27,7 +27,7 @@ func (s *store) BindKey(ctx context.Context, inst, hw, keyHash string) error {
 		return fmt.Errorf("%w: instance %q and hardware ID %q must have 32 hex digits, and key %q must be sha256: followed by 64 hex digits",
 			ErrInvalid, inst, hw, keyHash)
 	}
-	return retry(ctx, "bind the key of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "record the key of "+inst, func(ctx context.Context) error {
 		if err := s.notUnknown(ctx, inst, hw); err != nil {
 			return err
 		}

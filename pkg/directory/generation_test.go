@@ -163,7 +163,7 @@ func TestNextGenerationOfOne(t *testing.T) {
 	h.stop(t)
 	remove(t, h.config.Dir, "metadata1", "metadata2")
 	h.begin(t)
-	if err := h.ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "create a new generation") {
+	if err := h.ended(t); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "rebuild the directory") {
 		t.Errorf("the only copy is damaged: %v, want ErrRefused and what comes next", err)
 	}
 	h.next(t, 1, plan.RestoreRecords(before, nil))
@@ -308,7 +308,7 @@ func TestRightOfLease(t *testing.T) {
 	}{
 		{"won", func(*election.State, *plan.Lease) {}, ""},
 		{"another spec", func(s *election.State, _ *plan.Lease) { s.SpecID = "other" }, "reinstall this server"},
-		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "needs GO"},
+		{"not sealed", func(s *election.State, _ *plan.Lease) { s.Sealed = election.Sealed{} }, "must win the GO vote"},
 		{"another CA", func(_ *election.State, l *plan.Lease) { l.CAHash = "sha256:b" }, "was sealed with"},
 		{"another epoch", func(_ *election.State, l *plan.Lease) { l.Epoch = 1 }, "was sealed with"},
 		{"won by another", func(_ *election.State, l *plan.Lease) { l.Holder = inst(1) }, "only the Lease holder"},

@@ -57,13 +57,13 @@ func decide(f found, c Config) (step, string) {
 	case !f.exists && peers:
 		return joinIt, "this server has no copy of the directory yet"
 	case !peers && f.made:
-		return refuseIt, fmt.Sprintf("the directory was created on this server, but its files in %s are missing or incomplete; it cannot be recreated, and there is no other control plane to join; once the cluster is sealed, the control planes create a new generation after the directory has been unavailable for 5 minutes", c.Dir)
+		return refuseIt, fmt.Sprintf("the directory was created on this server, but its files in %s are missing or incomplete; this server cannot recreate it, and no other control plane has a copy; once the cluster has formed, the control planes rebuild the directory after it has been unavailable for 5 minutes", c.Dir)
 	case !peers:
-		return refuseIt, fmt.Sprintf("%s does not contain a complete directory, this server is not authorised to create one, and no other control plane is configured to join; see bootstrap status", c.Dir)
+		return refuseIt, fmt.Sprintf("%s does not contain a complete directory, this server is not authorised to create one, and no other control plane is known to have a copy; see bootstrap status", c.Dir)
 	case f.info == nil || !f.nodes:
-		return joinIt, "the node's files are incomplete after an interrupted start"
+		return joinIt, "the directory's files are incomplete after an interrupted start"
 	case f.info.Address != c.Address.String():
-		return joinIt, fmt.Sprintf("the node's files are for address %s, but this server is %s", f.info.Address, c.Address)
+		return joinIt, fmt.Sprintf("the directory's files are for address %s, but this server's address is %s", f.info.Address, c.Address)
 	case f.starts >= maxStarts:
 		return joinIt, fmt.Sprintf("%d consecutive starts failed", f.starts)
 	}
@@ -83,7 +83,7 @@ func decideFormed(f found, c Config, peers bool) (step, string) {
 	case f.info == nil || !f.nodes || !f.raft:
 		damage = fmt.Sprintf("%s, %s or the Raft metadata is missing", infoFile, nodesYAML)
 	case f.info.Address != c.Address.String():
-		damage = fmt.Sprintf("its files are for address %s, but this server is %s", f.info.Address, c.Address)
+		damage = fmt.Sprintf("the directory's files are for address %s, but this server's address is %s", f.info.Address, c.Address)
 	case f.starts >= maxStarts && peers:
 		damage = fmt.Sprintf("%d consecutive starts failed", f.starts)
 	default:
@@ -92,7 +92,7 @@ func decideFormed(f found, c Config, peers bool) (step, string) {
 	if peers {
 		return joinIt, damage
 	}
-	return refuseIt, fmt.Sprintf("the directory in %s is corrupt (%s) and no other control plane has a copy; the cluster keeps running, and the control planes create a new generation after the directory has been unavailable for 5 minutes; see bootstrap status", c.Dir, damage)
+	return refuseIt, fmt.Sprintf("the directory in %s is corrupt (%s) and no other control plane has a copy; the cluster keeps running, and the control planes rebuild the directory after it has been unavailable for 5 minutes; see bootstrap status", c.Dir, damage)
 }
 
 // inspect reads what decide needs to know.

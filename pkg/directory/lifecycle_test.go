@@ -299,10 +299,10 @@ func TestRightOfGo(t *testing.T) {
 	}{
 		{"held", func(*election.State) {}, ""},
 		{"another spec", func(s *election.State) { s.SpecID = "other" }, "reinstall this server"},
-		{"no marker", func(s *election.State) { s.GoMarker = false }, "does not hold GO"},
-		{"a new instance", func(s *election.State) { s.Inst = hex32("9") }, "does not hold GO"},
-		{"only led", func(s *election.State) { s.Slots = s.Slots[:1] }, "does not hold GO"},
-		{"abdicated", func(s *election.State) { s.Slots[1].Decided.Kind = election.Abdicate }, "does not hold GO"},
+		{"no marker", func(s *election.State) { s.GoMarker = false }, "did not win the GO vote"},
+		{"a new instance", func(s *election.State) { s.Inst = hex32("9") }, "did not win the GO vote"},
+		{"only led", func(s *election.State) { s.Slots = s.Slots[:1] }, "did not win the GO vote"},
+		{"abdicated", func(s *election.State) { s.Slots[1].Decided.Kind = election.Abdicate }, "did not win the GO vote"},
 		{"sealed", func(s *election.State) { s.Sealed.CAHash = caHash }, "sealed"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

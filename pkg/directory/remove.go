@@ -61,7 +61,7 @@ func (s *store) Remove(ctx context.Context, who string, do bool) (member.Removal
 	if node == nil {
 		return removal, nil
 	}
-	return removal, retry(ctx, "remove the directory node for "+removal.Member.Name, func(ctx context.Context) error {
+	return removal, retry(ctx, "remove the directory replica on "+removal.Member.Name, func(ctx context.Context) error {
 		return s.expel(ctx, node.id)
 	})
 }
@@ -85,7 +85,7 @@ func (s *store) planRemoval(ctx context.Context, who string) (removal member.Rem
 	// meanwhile, its node has another id.
 	nodes, err := s.replicas.look(ctx)
 	if err != nil {
-		return removal, nil, 0, fmt.Errorf("list the directory's nodes: %w: %w", ErrUnavailable, err)
+		return removal, nil, 0, fmt.Errorf("list the directory's replicas: %w: %w", ErrUnavailable, err)
 	}
 	err = retry(ctx, "find "+who, func(ctx context.Context) error {
 		rows, err := s.rows(ctx)
@@ -183,7 +183,7 @@ func mayExpel(nodes []replica, rows []row, gone replica, node string) (heir uint
 	case gone.role != client.Voter:
 		return heir, nil
 	case voters == 0:
-		return 0, fmt.Errorf("%w: %s is the directory's only voter, and the other nodes have no data yet; more voters are added once there are three control planes", ErrMustStay, node)
+		return 0, fmt.Errorf("%w: %s is the directory's only voter, and the other replicas have no data yet; more voters are added once there are three control planes", ErrMustStay, node)
 	case answering < need:
 		return 0, fmt.Errorf("%w: without %s the directory would have %d voters, with %d reachable and %d required; start %s first", ErrMustStay, node, voters, answering, need, strings.Join(silent, ", "))
 	}

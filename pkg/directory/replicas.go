@@ -33,7 +33,7 @@ func (n *node) list(ctx context.Context) (leader uint64, list []client.NodeInfo,
 		return 0, nil, fmt.Errorf("query the directory leader: %w", err)
 	}
 	if list, err = cli.Cluster(ctx); err != nil {
-		return 0, nil, fmt.Errorf("list the directory's nodes: %w", err)
+		return 0, nil, fmt.Errorf("list the directory's replicas: %w", err)
 	}
 	return first.ID, list, nil
 }
@@ -85,7 +85,7 @@ func (n *node) expel(ctx context.Context, id uint64) error {
 		return err
 	}
 	defer cli.Close() //nolint:errcheck // the answer is there
-	n.config.Log.InfoContext(ctx, "removing the directory node of a removed member", "id", id)
+	n.config.Log.InfoContext(ctx, "removing the directory replica of a removed member", "id", id)
 	return cli.Remove(ctx, id)
 }
 

@@ -115,7 +115,7 @@ func start(ctx context.Context, c Config) (*node, error) {
 		app.WithVoters(3), app.WithNetworkLatency(networkLatency), app.WithSnapshotParams(snapshots()),
 		app.WithRolesAdjustmentFrequency(rolesPeriod), app.WithLogFunc(logFunc(c.Log)))
 	if err != nil {
-		return nil, fmt.Errorf("start the directory node in %s: %w", c.Dir, err)
+		return nil, fmt.Errorf("start the directory replica in %s: %w", c.Dir, err)
 	}
 	n := &node{config: c, admit: admit, app: a, barred: barred}
 	var open context.Context
@@ -179,7 +179,7 @@ func (n *node) expelled() error {
 	if err := os.Remove(filepath.Join(n.config.Dir, formedFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("clear the previous membership: %w", err)
 	}
-	return fmt.Errorf("node %d at %s was removed from the directory while it was offline; it will rejoin on the next start", n.app.ID(), n.config.Address)
+	return fmt.Errorf("replica %d at %s was removed from the directory while it was offline; it will rejoin on the next start", n.app.ID(), n.config.Address)
 }
 
 func (n *node) awaitReady(ctx context.Context) error {

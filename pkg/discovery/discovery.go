@@ -169,7 +169,7 @@ func (s *Search) pauseReason(p Pace) (why string, paused bool) {
 		first = min(first, inst)
 	}
 	if first != s.inst {
-		return fmt.Sprintf("instance %s is querying on behalf of all reachable servers", first), true
+		return fmt.Sprintf("instance %s is running discovery on behalf of all reachable servers", first), true
 	}
 	return "", false
 }

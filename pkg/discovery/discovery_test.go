@@ -213,7 +213,7 @@ func TestFirstAsksForAll(t *testing.T) {
 		if way.done.Load() != before {
 			t.Errorf("another server is first, and this one asked %d times", way.done.Load()-before)
 		}
-		if w := s.Report().Ways[0]; w.Resting != "instance a is querying on behalf of all reachable servers" {
+		if w := s.Report().Ways[0]; w.Resting != "instance a is running discovery on behalf of all reachable servers" {
 			t.Errorf("it says %q", w.Resting)
 		}
 	})

@@ -48,7 +48,7 @@ func (e Endpoint) Find(ctx context.Context, found func(netip.Addr)) error {
 	}
 	named := e.servers(secure.ConnectionState().PeerCertificates[0].IPAddresses)
 	if len(named) == 0 {
-		return fmt.Errorf("the certificate of the endpoint %s contains no private control plane address; it may not be a kubeadm API server", e.Address)
+		return fmt.Errorf("the certificate of the endpoint %s contains no private control plane address; the endpoint may not be a kubeadm API server", e.Address)
 	}
 	for _, a := range named {
 		found(a)

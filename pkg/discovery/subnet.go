@@ -117,7 +117,7 @@ func PrivateBlocks(d device.Device, links []netip.Prefix, self netip.Addr) ([]ne
 		}
 	}
 	if len(blocks) == 0 {
-		return nil, errors.New("the private addresses share a subnet only with their routers, and the platform reports no larger one: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24")
+		return nil, errors.New("this server's private subnet contains only the server and its router, and the platform reports no larger subnet: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24")
 	}
 	return within(blocks)
 }

@@ -45,7 +45,7 @@ func TestPrivateBlocks(t *testing.T) {
 		"other family":        {[]device.Address{private("10.99.14.9/31", "10.99.14.0/25"), private("fd00::9/64", "")}, nil, "10.99.14.9", prefixes("10.99.14.0/25"), ""},
 		"IPv6 of use":         {[]device.Address{private("fd00::9/127", "fd00::/120")}, nil, "fd00::9", prefixes("fd00::/120"), ""},
 		"alone with its router": {[]device.Address{private("10.99.14.9/31", "")}, prefixes("10.99.14.9/31"), "10.99.14.9", nil,
-			"the private addresses share a subnet only with their routers, and the platform reports no larger one: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24"},
+			"this server's private subnet contains only the server and its router, and the platform reports no larger subnet: set subnet to the range that contains the servers' private addresses, such as 10.99.14.0/24"},
 		"exactly as many": {[]device.Address{private("10.99.14.9/31", "10.99.0.0/20")}, nil, "10.99.14.9", prefixes("10.99.0.0/20"), ""},
 		"too many together": {[]device.Address{private("10.99.14.9/31", "10.99.0.0/20"), private("192.168.7.3/30", "")}, nil, "10.99.14.9", nil,
 			"10.99.0.0/20 and 192.168.7.0/30 has more than 4096 addresses: set subnet to a smaller range that contains the servers, such as 10.99.14.0/24"},

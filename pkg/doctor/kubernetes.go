@@ -85,7 +85,7 @@ func (s Server) kubelet(ctx context.Context) member.Check {
 	if s.Role == member.NoRole {
 		return noNode
 	}
-	return s.service(ctx, "kubelet", layout.UnitKubelet, "Its pods keep running, and will be evicted after five minutes.", "tcp", "127.0.0.1:10248", anyPage)
+	return s.service(ctx, "kubelet", layout.UnitKubelet, "Pods on this node keep running, and will be evicted after five minutes.", "tcp", "127.0.0.1:10248", anyPage)
 }
 
 func (s Server) images(ctx context.Context) member.Check {
@@ -97,7 +97,7 @@ func (s Server) images(ctx context.Context) member.Check {
 		missing = slices.DeleteFunc(missing, func(image string) bool { return !strings.Contains(image, "/pause:") })
 	}
 	if len(missing) > 0 {
-		return warn("They will be pulled when needed. For air-gapped servers, see docs/images.md.", "images missing from containerd: %s", strings.Join(missing, ", "))
+		return warn("The images will be pulled when needed. For air-gapped servers, see docs/images.md.", "images missing from containerd: %s", strings.Join(missing, ", "))
 	}
 	return ok("all required Kubernetes images are present")
 }
@@ -107,7 +107,7 @@ func (s Server) podNetwork(context.Context) member.Check {
 		return noNode
 	}
 	if files, _ := filepath.Glob(s.path(layout.CNIConfDir) + "/*.[cj]*"); len(files) == 0 { // conf, conflist, json
-		return fail("Pods cannot start on this node. The CNI plugin's pod writes the configuration when it starts: check it with kubectl get pods -A -o wide. If the cluster has no CNI plugin, install one.", "the pod network is not configured: %s is empty", layout.CNIConfDir)
+		return fail("Pods cannot start on this node. The CNI plugin's pod writes the configuration when it starts: check that pod with kubectl get pods -A -o wide. If the cluster has no CNI plugin, install one.", "the pod network is not configured: %s is empty", layout.CNIConfDir)
 	}
 	return ok("configured")
 }
@@ -179,7 +179,7 @@ func (s Server) component(ctx context.Context, name string, port uint16, c clust
 }
 
 func (s Server) certificates(context.Context) member.Check {
-	return s.dates("The agent renews it automatically. To renew it now, run systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
+	return s.dates("The agent renews the certificate automatically. To renew it now, run systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
 		"apiserver.crt", "apiserver-kubelet-client.crt", "apiserver-etcd-client.crt", "front-proxy-client.crt", "etcd/server.crt", "etcd/peer.crt")
 }
 

@@ -128,7 +128,7 @@ func (s Server) podDNS(context.Context) member.Check {
 	if s.nameServers(kubelet.File) != nil {
 		return ok("%s lists a nameserver", kubelet.File)
 	}
-	const remedy = "Add a nameserver to the network configuration (it may be unreachable, but must not be a loopback address), " +
+	const remedy = "Add a nameserver to the network configuration (it does not have to be reachable, but must not be a loopback address), " +
 		"then run kubectl -n kube-system rollout restart deployment coredns."
 	// Only its last words prove it: it may run elsewhere, or have a Corefile that forwards nothing.
 	logs, _ := filepath.Glob(s.path("/var/log/pods") + "/kube-system_coredns-*/coredns/*.log")

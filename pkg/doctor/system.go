@@ -19,7 +19,7 @@ import (
 
 func (s Server) clusterFile(context.Context) member.Check {
 	if s.Cluster.Spec.ID == "" {
-		return warn("The user-data installs it. To check a server before its first boot, pass your cluster file with --config.", "cluster file not found")
+		return warn("The user-data installs the cluster file. To check a server before its first boot, pass your cluster file with --config.", "cluster file not found")
 	}
 	return ok("found for cluster %s", s.Cluster.Metadata.Name)
 }
@@ -31,7 +31,7 @@ func (s Server) metadata(ctx context.Context) member.Check {
 	case err == nil:
 		return ok("%s metadata is available", s.Device.Platform)
 	case s.Role != member.NoRole:
-		return warn("Members keep using their cached copy, but new servers cannot join. Run bootstrap metadata for details.", "cannot read metadata: %v", err)
+		return warn("Existing members keep using a cached copy of the metadata, but new servers cannot join. Run bootstrap metadata for details.", "cannot read metadata: %v", err)
 	default:
 		return fail("Run bootstrap metadata for details.", "cannot read metadata: %v", err)
 	}

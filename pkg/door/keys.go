@@ -103,7 +103,7 @@ func (k Keys) Rotate() (next member.KeyState, refused string) {
 		return older || s.Role == member.ControlPlane && (s.Door == nil || s.Door.Keys != k.Own)
 	})
 	if i >= 0 {
-		return k.Own, fmt.Sprintf("%s is not responding, has different keys, or runs an agent that is older or in its trial period; all control planes must take part, and all agents must be up to date", k.Others[i].Name)
+		return k.Own, fmt.Sprintf("%s is not responding, has different keys, or runs an agent that is outdated or in its trial period; all control planes must take part in the rotation, and all agents must be up to date", k.Others[i].Name)
 	}
 	next = k.Own
 	next.CA, next.Serial, next.Rotates, next.Step = next.CA+1, next.Serial+1, true, member.KeysAccept

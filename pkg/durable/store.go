@@ -217,10 +217,10 @@ func (s *Store) Save(state election.State) error {
 func sameBytes(path string, want []byte) error {
 	got, err := readBounded(path, int64(len(want)))
 	if err != nil {
-		return fmt.Errorf("read back: %w", err)
+		return fmt.Errorf("verify the written file: %w", err)
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("read back %s: %d bytes differ from the %d written; the disk or its file system is faulty", path, len(got), len(want))
+		return fmt.Errorf("verify %s: the %d bytes read differ from the %d bytes written; the disk or its file system is faulty", path, len(got), len(want))
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (s State) check() error {
 		}
 	}
 	if s.Sealed.Closed && s.Sealed.CAHash == "" {
-		return errors.New("marked as closed, but has no sealed CA")
+		return errors.New("it is marked as closed, but the cluster is not sealed")
 	}
 	if l, _, ok := s.Leader(); s.GoMarker && (!ok || !s.GoDecided() || l.Inst != s.Inst) {
 		return errors.New("the GO marker is set, but GO was not granted to this instance")
@@ -132,7 +132,7 @@ func checkPrefix(values []Value) error {
 		}
 		for j := 1; j < i; j += 2 {
 			if values[j].Kind == Go && values[j-1].Leader.HW == v.Leader.HW {
-				return fmt.Errorf("slot %d is led by hardware %.40q, whose GO in slot %d was superseded", i, v.Leader.HW, j)
+				return fmt.Errorf("slot %d elects hardware %.40q, whose GO in slot %d was superseded", i, v.Leader.HW, j)
 			}
 		}
 	}
@@ -214,7 +214,7 @@ func (m Message) check() error {
 		}
 	}
 	if (m.Sealed == Sealed{}) != (m.Sealed.CAHash == "") {
-		return errors.New("sealed without a CA hash")
+		return errors.New("the cluster is marked as sealed, but the CA hash is missing")
 	}
 	if m.Value != (Value{}) {
 		if err := m.Value.fits(m.Slot); err != nil {

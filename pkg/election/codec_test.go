@@ -186,7 +186,7 @@ func TestDecodeMessageSaysWhatIsWrong(t *testing.T) {
 		{`{"v":2,"kind":"accept","ballot":{"round":1,"inst":"i"},"value":{"kind":"GO"}}`, `fence slot 0 contains "GO", expected LEADER`},
 		{`{"v":2,"kind":"ask","slot":-1}`, "slot -1"},
 		{`{"v":2,"kind":"ask","slot":100000}`, "must be between 0 and 512"},
-		{`{"v":2,"kind":"ask","sealed":{"epoch":1,"caHash":"","endpoint":""}}`, "sealed without a CA hash"},
+		{`{"v":2,"kind":"ask","sealed":{"epoch":1,"caHash":"","endpoint":""}}`, "the cluster is marked as sealed, but the CA hash is missing"},
 		{`{"v":2,"kind":"ask"}{"v":2}`, "not valid JSON"},
 		{`{"v":2,"kind":"ask","name":"` + strings.Repeat("x", 300) + `"}`, "is 300 bytes long, expected at most 256"},
 		{strings.Repeat(" ", MaxMessageSize+1), "expected at most 524288"},

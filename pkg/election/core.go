@@ -187,7 +187,7 @@ func (s *step) start(e Start) {
 func (s *step) nominate(e Candidate) {
 	l := e.Leader
 	if l.HW != s.state.Hardware.HW || l.Inst != s.state.Inst {
-		s.note("not proposing the candidate: its instance is " + l.Inst + ", but this server is " + s.state.Inst)
+		s.note("not proposing a leader: the candidate is instance " + l.Inst + ", but this server is instance " + s.state.Inst)
 		return
 	}
 	if err := l.check(); err != nil {

@@ -162,11 +162,11 @@ func (c Core) explainExclusion() string {
 				best, count = x.sealed, n
 			}
 		}
-		return fmt.Sprintf("a cluster with CA %s already exists, but this server has no record of it; it will join once %d servers confirm the cluster (%d "+
+		return fmt.Sprintf("a cluster with CA %s already exists, but this server has no record of it; this server will join once %d servers confirm the cluster (%d "+
 			"so far); boot more of the cluster's servers, or verify the hash on a control plane and run on this server: bootstrap approve --ca %s; if that cluster no longer exists, power off the servers that report it (%s), then run: systemctl restart muster", best.CAHash, Majority(c.cfg.N), count, best.CAHash, c.claimedCAs())
 	}
 	if b == excludedJoining {
-		text := fmt.Sprintf("this server is joining the cluster with CA %s and is waiting for one of its servers to become reachable", c.cfg.JoinCA)
+		text := fmt.Sprintf("this server is joining the cluster with CA %s and is waiting for a server in that cluster to become reachable", c.cfg.JoinCA)
 		if said := c.claimedCAs(); said != "" {
 			text += "; the reachable servers belong to another cluster: " + said
 		}
@@ -208,16 +208,16 @@ func (c Core) explainLeader(d Decree) string {
 func (c Core) explainGo(d Decree) string {
 	switch {
 	case d.Mine && !d.GoConfirmed && len(c.confirm.challengers) > 0:
-		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted, and an operator has started to supersede it on %s, so its control plane "+
-			"stays stopped; power off this server, repeat the supersede command (bootstrap status shows it once this server is unreachable), then reinstall this server", strings.Join(c.confirm.challengers, ", "))
+		return fmt.Sprintf("this server rebooted after it was elected to create the first control plane, and an operator has since run bootstrap supersede on %s, so the control plane "+
+			"will not start; power off this server, repeat the supersede command (bootstrap status shows it once this server is unreachable), then reinstall this server", strings.Join(c.confirm.challengers, ", "))
 	case d.Mine && !d.GoConfirmed:
-		return fmt.Sprintf("this server was elected to create the first control plane, but rebooted; it will continue once %d of %d servers confirm the election (%d so far, "+
+		return fmt.Sprintf("this server rebooted after it was elected to create the first control plane; it will continue once %d of %d servers confirm the election (%d so far, "+
 			"including this server); boot the other servers", Majority(d.Expect), d.Expect, 1+c.validVotes(c.confirm.votes))
 	case d.Mine:
 		return "this server is creating the first control plane"
 	case !c.roll.has(d.Leader.Inst):
-		return fmt.Sprintf("%s was elected to create the first control plane and is not responding; no other server will take over automatically, "+
-			"because it may still be running: power it on; if it is permanently lost, power it off and run on an eligible server (%s): "+
+		return fmt.Sprintf("%s was elected to create the first control plane and is not responding; it may still be running, "+
+			"so no other server will take over automatically: power it on; if it is permanently lost, power it off and run on an eligible server (%s): "+
 			"bootstrap supersede --epoch %d --confirm-dead %s", d.Leader.Name, c.successors(), d.Epoch, d.Leader.HW)
 	}
 	return fmt.Sprintf("%s is creating the first control plane (see journalctl -u kubeadm-init on that server)", d.Leader.Name)

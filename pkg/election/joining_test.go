@@ -43,7 +43,7 @@ func TestJoining(t *testing.T) {
 	w.step(w.servers[0], InitDone{Endpoint: "e:6443"})
 	w.run(time.Minute)
 	w.wantPhases("sealed sealed sealed sealed forming")
-	if got := w.servers[4].core.Explain(); !strings.Contains(got, "this server is joining the cluster with CA sha256:another and is waiting for one of its servers to become reachable; the reachable servers belong to another cluster: cp0, cp1, cp2, cp3: CA sha256:ca-inst001;") {
+	if got := w.servers[4].core.Explain(); !strings.Contains(got, "this server is joining the cluster with CA sha256:another and is waiting for a server in that cluster to become reachable; the reachable servers belong to another cluster: cp0, cp1, cp2, cp3: CA sha256:ca-inst001;") {
 		t.Errorf("Explain = %q", got)
 	}
 	for _, i := range []int{0, 3} {

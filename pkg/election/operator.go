@@ -93,8 +93,8 @@ func (c Core) previewLower() (Preview, error) {
 	before, after := Tolerated(n, c.cfg.Q), Tolerated(n, low)
 	return Preview{
 		Effects: []string{fmt.Sprintf("the quorum will be %d of %d servers instead of %d; the change is saved to disk and sent to all reachable servers", low, n, c.cfg.Q)},
-		Risks: []string{fmt.Sprintf("the number of wiped or surplus servers that the vote tolerates drops from %d to %d: make sure that no more servers than that "+
-			"have been reinstalled since their first boot, and that at most %d are running with this user-data", before, after, n)},
+		Risks: []string{fmt.Sprintf("the number of wiped or surplus servers that the vote tolerates drops from %d to %d: make sure that at most %[2]d servers "+
+			"have been reinstalled since their first boot, and that at most %[3]d are running with this user-data", before, after, n)},
 	}, nil
 }
 
@@ -124,7 +124,7 @@ func (c Core) previewSupersede(e Supersede) (Preview, error) {
 	}
 	if slices.Contains(c.state.voidWith(l), c.candidate.CAHash) {
 		return Preview{}, fmt.Errorf("this server has the CA of the lost cluster (%s) and needs a new CA to become the leader: reset "+
-			"it first (kubeadm reset -f, remove /etc/kubernetes/pki and /var/lib/muster/pki/kubernetes, systemctl restart muster)", c.candidate.CAHash)
+			"the server first (kubeadm reset -f, remove /etc/kubernetes/pki and /var/lib/muster/pki/kubernetes, systemctl restart muster)", c.candidate.CAHash)
 	}
 	return c.supersedePreview(e, l), nil
 }
@@ -144,7 +144,7 @@ func (c Core) supersedePreview(e Supersede, l Leader) Preview {
 	if c.state.IsSealed() {
 		o.Risks = []string{
 			fmt.Sprintf("if %s is still running, there will be two clusters: power it off or disconnect it before you confirm, and never boot it from its disk again: "+
-				"it would run the old cluster and announce its addresses until it receives this decree", l.Name),
+				"it would run the old cluster and announce its addresses until it receives the new decree", l.Name),
 			"the cluster is sealed: all of its data will be lost, and every node that joined it must be reset",
 		}
 	}
@@ -172,7 +172,7 @@ func (c *Core) refuseToSupersede(loseCluster bool) string {
 	l, epoch, _ := c.state.Leader()
 	switch {
 	case c.state.Sealed.Closed:
-		return "too late to supersede: etcd already has a second voting member; restore etcd from a member or a backup, or start over with a new spec.id"
+		return "too late to supersede: etcd already has a second voting member; restore etcd from a surviving member or a snapshot, or start over with a new spec.id"
 	case c.state.IsSealed() && !loseCluster:
 		return fmt.Sprintf("epoch %d is sealed and its cluster exists (CA %s); to abandon the entire cluster, add --lose-cluster", epoch, l.CAHash)
 	case c.roll.has(l.Inst):

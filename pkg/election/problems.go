@@ -77,7 +77,7 @@ func (c Core) firstControlPlaneGone() string {
 		return ""
 	}
 	return fmt.Sprintf("%s, the first control plane, is unreachable, and etcd has no other known voting member: power it on; if its disk is lost, restore an etcd snapshot (see docs/restore.md); "+
-		"without a snapshot the cluster is lost: power it off, and run on an eligible server (%s): bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
+		"without a snapshot the cluster is lost: power off that server, and run on an eligible server (%s): bootstrap supersede --epoch %d --confirm-dead %s --lose-cluster NODES", l.Name, c.successors(), epoch, l.HW)
 }
 
 // supersededText is for a server whose GO was replaced.
@@ -87,7 +87,7 @@ func (c Core) supersededText() string {
 	if led {
 		text += fmt.Sprintf(": %s is now the leader of epoch %d", l.Name, epoch)
 	}
-	return text + "; its control plane is invalid and will not be started; " + startOver
+	return text + "; the control plane on this server belongs to an earlier epoch and will not be started; " + startOver
 }
 
 // explainSurplus names the servers that are one too many, and the hardware ids

@@ -59,7 +59,7 @@ func (s *step) noteOtherConfig(from Sender, m Message) {
 	if s.state.IsSealed() {
 		text += "; this has no effect because the cluster is sealed"
 	} else {
-		text += ": they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"
+		text += ": the two servers ignore each other's votes; render the user-data once for all servers, and reinstall the server whose user-data differs"
 	}
 	at, found := slices.BinarySearchFunc(s.otherConfig, from.Inst, func(x remark, inst string) int { return cmp.Compare(x.inst, inst) })
 	if found && s.otherConfig[at].text == text || len(s.otherConfig) >= pastLimit {

@@ -30,7 +30,7 @@ func TestReconfigured(t *testing.T) {
 	w.step(w.servers[0], Fitness{LeaderFit: true, GoFit: true})
 	w.run(time.Minute)
 	w.wantPhases("go go go go")
-	if diff := cmp.Diff([]string{"cp3 has spec.servers.expect: 10, but this server has 4: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs"},
+	if diff := cmp.Diff([]string{"cp3 has spec.servers.expect: 10, but this server has 4: the two servers ignore each other's votes; render the user-data once for all servers, and reinstall the server whose user-data differs"},
 		w.servers[0].core.Problems()); diff != "" {
 		t.Error(diff)
 	}
@@ -38,7 +38,7 @@ func TestReconfigured(t *testing.T) {
 	w.run(time.Minute)
 	w.wantPhases("sealed sealed sealed sealed")
 	if diff := cmp.Diff([]string{
-		"cp0 has spec.servers.expect: 4, but this server has 10: they ignore each other's votes; render the user-data once for all servers, and reinstall the one that differs",
+		"cp0 has spec.servers.expect: 4, but this server has 10: the two servers ignore each other's votes; render the user-data once for all servers, and reinstall the server whose user-data differs",
 		"the spec.servers settings in the user-data (expect, quorum or electors) differ from those used to form the cluster; they are ignored because the cluster is sealed",
 	}, late.core.Problems()); diff != "" {
 		t.Log(diff) // the wording of strangers depends on who wrote last; the second must be there

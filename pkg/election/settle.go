@@ -66,6 +66,6 @@ func clonedText(was, is Hardware) string {
 			"the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance",
 			is.HW, strings.Join(was.MACs, " "), strings.Join(is.MACs, " "))
 	}
-	return fmt.Sprintf("the state on this disk was created on hardware %s, but this server is %s: the disk was cloned or moved, or spec.identity.source was changed; "+
+	return fmt.Sprintf("the state on this disk was created on hardware %s, but this server has hardware ID %s: the disk was cloned or moved, or spec.identity.source was changed; "+
 		"this server continues as a new instance", was.HW, is.HW)
 }

@@ -85,7 +85,7 @@ func (w *world) comeBack(t *testing.T) {
 	if diff := cmp.Diff([]string{"sha256:ca-inst001"}, old.disk.VoidCAs()); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server held GO and was superseded by an operator: cp2 is now the leader of epoch 1; its control plane is invalid and will not be started;") {
+	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server held GO and was superseded by an operator: cp2 is now the leader of epoch 1; the control plane on this server belongs to an earlier epoch and will not be started;") {
 		t.Errorf("an act there: %v", err)
 	}
 }
@@ -275,7 +275,7 @@ func TestChallengedGoStaysDown(t *testing.T) {
 	if d := w.servers[0].core.Decree(); d.GoConfirmed {
 		t.Fatal("GO stands")
 	}
-	if got := w.servers[0].core.Explain(); !strings.Contains(got, "an operator has started to supersede it on cp1, so its control plane stays stopped") {
+	if got := w.servers[0].core.Explain(); !strings.Contains(got, "an operator has since run bootstrap supersede on cp1, so the control plane will not start") {
 		t.Errorf("Explain = %q", got)
 	}
 }

@@ -58,7 +58,7 @@ func (h *Host) checkArtefacts(ctx context.Context) error {
 		}
 	}
 	if len(missing) > 0 {
-		return fmt.Errorf("the image does not contain %s; pin them with userdata lock so that servers download them, or add them with bootstrap bake --artifacts", strings.Join(missing, ", "))
+		return fmt.Errorf("the image does not contain %s; pin the missing files with userdata lock so that servers download them, or add them with bootstrap bake --artifacts", strings.Join(missing, ", "))
 	}
 	if h.anyVersion() {
 		return nil

@@ -259,7 +259,7 @@ func TestPrepareSaysWhy(t *testing.T) {
 				h.Cluster.Spec.Network.PodNetwork = cluster.PodNetworkFlannel
 				m.lay("/opt/cni/bin/bridge", "")
 			},
-			[]string{"the image does not contain /opt/cni/bin/host-local, /opt/cni/bin/portmap; pin them"},
+			[]string{"the image does not contain /opt/cni/bin/host-local, /opt/cni/bin/portmap; pin the missing files"},
 		},
 		"not executable":  {func(h *Host, m *machine) { _ = os.Chmod(m.path(layout.Local.Runc()), 0o644) }, []string{"/usr/local/sbin/runc is not an executable file"}},
 		"another version": {func(h *Host, m *machine) { m.kubeadm = "v1.35.8" }, []string{"kubeadm is v1.35.8, but spec.kubernetes.version is v1.36.3"}},

@@ -110,7 +110,7 @@ func (h *Host) installArtefacts(ctx context.Context, report func(member.Fetching
 			continue
 		}
 		if len(h.filesOf(p.Name)) == 0 {
-			return fmt.Errorf("the lock file pins %q, which this agent cannot install: render the user-data with userdata from the same release as the agent", p.Name)
+			return fmt.Errorf("the lock file pins %q, which this agent cannot install: render the user-data with a userdata binary from the same release as the agent", p.Name)
 		}
 		there, err := h.isInstalled(ctx, p, record)
 		if err != nil {

@@ -43,7 +43,7 @@ func ParseMemberKeys(data []byte) (k MemberKeys, err error) {
 		return k, fmt.Errorf("the member keys have version %d, but this agent supports version %d", k.Version, memberKeysVersion)
 	case k.State.CA != max(len(k.Lineage)-1, 0) || k.State.Rotates && k.State.CA == 0 || slices.ContainsFunc(k.Gossip, wrongSize),
 		k.CAKeys != nil && len(k.CAKeys) != len(k.trusted()):
-		return k, errors.New("the member keys are inconsistent with their state")
+		return k, errors.New("the member keys do not match the recorded key rotation state")
 	}
 	for i := 1; i < len(k.Lineage); i++ {
 		before, errBefore := ParseCertificate(k.Lineage[i-1])

@@ -105,7 +105,7 @@ func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) e
 		return e.learn(ctx, g, own, n, others)
 	}
 	if own.ID == "" {
-		return fmt.Errorf("this member was removed from etcd while it was catching up; move %s/member aside", layout.EtcdData)
+		return fmt.Errorf("the local etcd member was removed from the etcd cluster while it was catching up; move %s/member aside", layout.EtcdData)
 	}
 	if own.IsLearner {
 		if err := g.Promote(ctx, own.ID); err != nil {
@@ -138,5 +138,5 @@ func (e EtcdData) learn(ctx context.Context, g etcd.Client, own etcd.Member, n p
 	if err := errors.Join(k.put(layout.EtcdRejoins, nil, 0o600), k.Resume(ctx)); err != nil {
 		return err
 	}
-	return errors.New("this member was added as a learner, and has not started yet (see crictl ps -a)")
+	return errors.New("the local etcd member was added as a learner, and has not started yet (see crictl ps -a)")
 }

@@ -57,7 +57,7 @@ func (e EtcdData) Differs(ctx context.Context, own netip.Addr, others []netip.Ad
 	case !ok || mine.Cluster == "":
 		return ""
 	case mine.Cluster != cluster:
-		return fmt.Sprintf("this member belongs to etcd cluster %s, but the other members belong to %s", mine.Cluster, cluster)
+		return fmt.Sprintf("the local etcd member belongs to cluster %s, but the other members belong to %s", mine.Cluster, cluster)
 	case deep:
 		return e.compare(ctx, own, others)
 	}
@@ -79,7 +79,7 @@ func (e EtcdData) compare(ctx context.Context, own netip.Addr, others []netip.Ad
 	if !ok || mine == theirs {
 		return ""
 	}
-	return fmt.Sprintf("this member's data differs from that of the other members at revision %d", mine.Revision)
+	return fmt.Sprintf("the local etcd member's data differs from that of the other members at revision %d", mine.Revision)
 }
 
 // agreedOn is what so many of the others say that they are a majority without this member.

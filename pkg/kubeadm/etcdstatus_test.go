@@ -60,7 +60,7 @@ func TestEtcdComparison(t *testing.T) {
 		{"never compacted", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, nil }), "", "0 []"},
 		{"the API server's first round", each(func(f *fakeEtcd) { f.compacted, f.hashes, f.records = 0, nil, [][2]int64{{300, 0}} }), "", "0 []"},
 		{"hashes of other ranges", func(m all) { m[0].hashes[100] = etcd.Hash{Hash: 9, Compacted: "60"} }, "", "0 []"},
-		{"another cluster", func(m all) { m[0].cluster = "8" }, "this member belongs to etcd cluster 8", "100 []"},
+		{"another cluster", func(m all) { m[0].cluster = "8" }, "the local etcd member belongs to cluster 8", "100 []"},
 		{"the others have no leader", func(m all) { m[0].cluster, m[1].leaderless = "8", true }, "", "100 []"},
 		{"cp1 was restored", func(m all) { m[0].cluster, m[0].revision = "8", election.Life{Number: 1}.Revision() }, "", "100 []"},
 		{"cp1 cannot start", func(m all) { m[0].down = true }, "etcd cannot start from its data directory: invalid database", "refused"},

@@ -186,7 +186,7 @@ func (k *Kubeadm) JoinUnderway(ctx context.Context) (bool, error) {
 
 // ErrNotOurs is wrapped when a server holds a Kubernetes node that this instance
 // of muster did not make. Trying again cannot help.
-var ErrNotOurs = errors.New("this server has a Kubernetes node that muster did not create")
+var ErrNotOurs = errors.New("this server has a Kubernetes installation that muster did not create")
 
 // run is one run of kubeadm.
 type run struct {
@@ -204,7 +204,7 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		return nil
 	}
 	if r.step == NotOurs {
-		return fmt.Errorf("%w: found %s, with no record in muster's journal; if you do not need this node, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
+		return fmt.Errorf("%w: found %s, with no record in muster's journal; if you do not need this installation, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
 	}
 	// kubeadm may have outlived an agent that was restarted: then wait for it.
 	underway, err := k.Units.Activating(ctx, r.unit)

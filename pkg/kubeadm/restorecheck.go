@@ -30,7 +30,7 @@ func (r Restorer) Check(life election.Life, free int64) error {
 	}
 	missing, err := r.missingFiles(life)
 	if len(missing) > 0 {
-		return fmt.Errorf("the control plane in the snapshot needs files that are neither in the snapshot nor on this server: %s; copy them to this server, then run the command again", strings.Join(missing, ", "))
+		return fmt.Errorf("the control plane configuration in the snapshot refers to files that are neither in the snapshot nor on this server: %s; copy them to this server, then run the command again", strings.Join(missing, ", "))
 	}
 	return err
 }

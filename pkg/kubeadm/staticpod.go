@@ -63,7 +63,7 @@ func (k *Kubeadm) EndKubeVIP(ctx context.Context) error {
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("kube-vip is still listening on %s, %s after its pod was removed, and may still be announcing the Elastic IP; reboot this server", k.kubeVIPAddress(), kubeVIPDeadline)
+			return fmt.Errorf("kube-vip is still listening on %s although its pod was removed %s ago, and may still be announcing the Elastic IP; reboot this server", k.kubeVIPAddress(), kubeVIPDeadline)
 		case <-tick.C:
 		}
 	}

@@ -62,7 +62,7 @@ func RunDirectory(ctx context.Context, files DirectoryFiles, socket string, log 
 func (f DirectoryFiles) Config(ctx context.Context) (directory.Config, error) {
 	data, err := os.ReadFile(f.Plan)
 	if err != nil {
-		return directory.Config{}, unavailable(fmt.Errorf("reading the directory plan: %w (muster.service writes it after every boot)", err))
+		return directory.Config{}, unavailable(fmt.Errorf("reading the directory configuration: %w (muster.service writes it after every boot)", err))
 	}
 	p, err := directory.ParsePlan(data)
 	if err != nil {
@@ -164,7 +164,7 @@ func (f DirectoryFiles) readElection() (election.State, string, error) {
 		if found.Text != "" {
 			what += ": " + found.Text
 		}
-		return election.State{}, "", ipc.OfKind(fmt.Errorf("%w: the plan allows this server to create the directory, but its election state in %s is %s",
+		return election.State{}, "", ipc.OfKind(fmt.Errorf("%w: this server is configured to create the directory, but the election state in %s is %s",
 			directory.ErrRefused, f.Elect, what), ErrConfig)
 	}
 	return *found.State, c.Spec.ID, nil

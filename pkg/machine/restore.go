@@ -189,10 +189,10 @@ func (s restoreServer) fits(saved bootstrap.Saved, dir string) error {
 	}
 	has, err := plan.CAHash(a.CA())
 	if want := cmp.Or(own.CAHash, spec.Join.CA, first.CAHash); err != nil || has != want || saved.Fence.SpecID != spec.ID {
-		return fmt.Errorf("the snapshot has spec.id %s and CA %s, but this server has %s and %s; boot a new server with userdata render --join --ca %[2]s", saved.Fence.SpecID, has, spec.ID, want)
+		return fmt.Errorf("the snapshot has spec.id %s and CA %s, but this server has spec.id %s and CA %s; boot a new server with userdata render --join --ca %[2]s", saved.Fence.SpecID, has, spec.ID, want)
 	}
 	if spec.Kubernetes.Endpoint.Address == "" && first.Address != s.self.Node.Private {
-		return fmt.Errorf("the cluster endpoint is the control plane's own address, %s; restore on a server with that address", first.Address)
+		return fmt.Errorf("the cluster endpoint is the address of the first control plane (%s); restore on a server with that address", first.Address)
 	}
 	return nil
 }

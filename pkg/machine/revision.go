@@ -90,7 +90,7 @@ func (r *Revisions) follow(text string) (next, spec cluster.Cluster, err error) 
 		return next, spec, err
 	}
 	if spec.Spec.ID != r.own.Spec.ID {
-		return next, spec, fmt.Errorf("the spec belongs to the cluster with spec.id %s, but this server belongs to %s", spec.Spec.ID, r.own.Spec.ID)
+		return next, spec, fmt.Errorf("the spec belongs to the cluster with spec.id %s, but this server has spec.id %s", spec.Spec.ID, r.own.Spec.ID)
 	}
 	next = change.Follow(r.own, spec)
 	return next, spec, cluster.Err(cluster.CheckFormed("spec merged with "+layout.ClusterFile, next))

@@ -148,7 +148,7 @@ func (s *settler) bury(found durable.Found, is election.Hardware, traces string)
 	if found.State != nil && traces != "" {
 		text := bootstrap.BuriedText(found.State.Hardware, is, traces)
 		if err := durable.WriteFile(s.path(layout.Buried), []byte(text+"\n"), 0o600); err != nil {
-			return fmt.Errorf("marking this disk as belonging to another server's node: %w", err)
+			return fmt.Errorf("recording that this disk contains Kubernetes data from another server: %w", err)
 		}
 	}
 	if traces == "" {
@@ -195,7 +195,7 @@ func evidence(root string) (string, error) {
 		case err == nil:
 			found = append(found, path)
 		case !errors.Is(err, fs.ErrNotExist):
-			return "", fmt.Errorf("checking this disk for files from a cluster: %w", err)
+			return "", fmt.Errorf("checking this disk for existing cluster data: %w", err)
 		}
 	}
 	return strings.Join(found, ", "), nil

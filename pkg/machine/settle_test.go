@@ -321,7 +321,7 @@ func TestBuriedFirst(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(clone.root, layout.Buried, "in the way"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := clone.settle(); err == nil || !strings.Contains(err.Error(), "marking this disk as belonging to another server's node") {
+	if _, _, err := clone.settle(); err == nil || !strings.Contains(err.Error(), "recording that this disk contains Kubernetes data from another server") {
 		t.Errorf("got %v", err)
 	}
 	if clone.forgot > 0 || !clone.has(layout.Elect+"/state.b") {
@@ -436,7 +436,7 @@ func TestSettleDisk(t *testing.T) {
 		"traces that cannot be looked for": {
 			func() error { return os.WriteFile(filepath.Join(d.root, "etc"), nil, 0o600) },
 			func() error { return os.Remove(filepath.Join(d.root, "etc")) },
-			"checking this disk for files from a cluster: ",
+			"checking this disk for existing cluster data: ",
 		},
 		"no write": {
 			func() error { return os.Mkdir(filepath.Join(d.root, layout.Elect, "probe"), 0o700) },

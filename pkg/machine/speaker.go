@@ -88,7 +88,7 @@ func (s speaker) give(ctx context.Context, a plan.Announcement) error {
 // replacePlan writes the plan of a unit and returns the former one, if there is one.
 func replacePlan(path string, data []byte) (old []byte, err error) {
 	if old, err = os.ReadFile(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("reading the previous plan: %w", err)
+		return nil, fmt.Errorf("reading the previous BGP speaker configuration: %w", err)
 	}
 	return old, durable.WriteFile(path, data, 0o600)
 }

@@ -93,7 +93,7 @@ func readCards(hardware func() (device.Hardware, error), t *bootstrap.Traces) {
 func readBuried(path string) (string, error) {
 	data, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("checking whether this disk belongs to another server's node: %w", err)
+		return "", fmt.Errorf("checking whether this disk contains Kubernetes data from another server: %w", err)
 	}
 	return strings.TrimSpace(string(data)), nil
 }

@@ -94,11 +94,11 @@ func DecideLease(s LeaseView) LeaseDecision {
 		return s.silent(s.Own.Generation)
 	case l.CAHash != s.Own.CAHash || l.Epoch != s.Own.Epoch:
 		return LeaseDecision{LeaseRefuse, l, fmt.Sprintf("the Lease kube-system/muster-directory is for epoch %d and cluster CA %s, but this cluster has epoch %d and CA %s: "+
-			"it was restored from another cluster's backup; delete the Lease, and muster will recreate it", l.Epoch, l.CAHash, s.Own.Epoch, s.Own.CAHash)}
+			"the Lease was restored from another cluster's backup; delete the Lease, and muster will recreate it", l.Epoch, l.CAHash, s.Own.Epoch, s.Own.CAHash)}
 	case l.Generation > s.Own.Generation:
-		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("according to the Lease, the current directory generation is %d; discarding this server's generation %d", l.Generation, s.Own.Generation)}
+		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("according to the Lease, the current directory generation is %d; discarding this server's copy (generation %d)", l.Generation, s.Own.Generation)}
 	case s.Answers && l.Generation < s.Own.Generation:
-		return LeaseDecision{LeaseWrite, mine, fmt.Sprintf("the Lease records generation %d, but generation %d is running: Kubernetes was restored from a backup", l.Generation, s.Own.Generation)}
+		return LeaseDecision{LeaseWrite, mine, fmt.Sprintf("the Lease records directory generation %d, but the directory is at generation %d: Kubernetes was restored from a backup", l.Generation, s.Own.Generation)}
 	case s.Answers && (l.Holder == s.Inst || s.Still >= leaseStale):
 		mine.Beat = l.Beat + 1
 		return LeaseDecision{LeaseWrite, mine, ""}

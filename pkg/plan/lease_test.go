@@ -36,7 +36,7 @@ func TestDecideLease(t *testing.T) {
 		{"made here", LeaseView{Own: own(3), Answers: true, Found: true, Lease: lease(3, me, 0)}, LeaseWrite, lease(3, me, 1), ""},
 		{"held by another", LeaseView{Own: own(3), Answers: true, Found: true, Lease: lease(3, other, 4), Still: leaseStale - 1}, LeaseKeep, lease(3, other, 4), ""},
 		{"held by one that is gone", LeaseView{Own: own(3), Answers: true, Found: true, Lease: lease(3, other, 4), Still: leaseStale}, LeaseWrite, lease(3, me, 5), ""},
-		{"a higher one", LeaseView{Own: own(1), Answers: true, Found: true, Lease: lease(2, other, 0)}, LeaseFollow, lease(2, other, 0), "discarding this server's generation 1"},
+		{"a higher one", LeaseView{Own: own(1), Answers: true, Found: true, Lease: lease(2, other, 0)}, LeaseFollow, lease(2, other, 0), "discarding this server's copy (generation 1)"},
 		{"a higher one, long lost", LeaseView{Own: own(1), Found: true, Lease: lease(2, other, 3), Silent: time.Hour}, LeaseFollow, lease(2, other, 3), "discarding"},
 		{"a higher one, won here before a reboot", LeaseView{Own: own(1), Found: true, Lease: lease(2, me, 0)}, LeaseFollow, lease(2, me, 0), "discarding"},
 		{"to be made here", LeaseView{Own: own(2), Found: true, Lease: lease(2, me, 0)}, LeaseFollow, lease(2, me, 0), "this server must create directory generation 2"},

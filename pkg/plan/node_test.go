@@ -53,7 +53,7 @@ func TestNodeFor(t *testing.T) {
 			"device 0815 has no IPv6 address, but spec.kubernetes.serviceSubnets contains 10.96.0.0/16 and fd98::/108", dual},
 		{"no address of the endpoint's family", "w1", []device.Address{v4}, "[2604:1380:1::92]:6443", leader, Node{},
 			"device 0815 cannot reach the endpoint [2604:1380:1::92]:6443 because it has no address in the same family", nil},
-		{"only public", "w1", []device.Address{public}, "", leader, Node{}, "device 0815 has no private address|assign one", nil},
+		{"only public", "w1", []device.Address{public}, "", leader, Node{}, "device 0815 has no private address|assign a private address", nil},
 		{"no name", "", []device.Address{v4}, "", leader, Node{}, "determining the node name: ", nil},
 		{"no name that Kubernetes takes", "_", []device.Address{v4}, "", leader, Node{}, "determining the node name: ", nil},
 	}

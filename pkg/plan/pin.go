@@ -32,7 +32,7 @@ func PinnedCA(caPEM []byte, pinned string) error {
 	}
 	if got != pinned {
 		return fmt.Errorf("the received CA has hash %s, but the decree pins %s: a different cluster "+
-			"responded; check which server has that address", got, pinned)
+			"responded; check which server has the control plane's address", got, pinned)
 	}
 	return nil
 }

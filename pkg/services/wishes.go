@@ -132,7 +132,7 @@ func apart(s, other *Service) string {
 	case s.Local != other.Local:
 		return "which has a different externalTrafficPolicy"
 	case s.Local && !maps.Equal(s.Selector, other.Selector):
-		return "which has a different selector; with externalTrafficPolicy: Local, an address is routed only to the servers that run its pods"
+		return "which has a different selector; with externalTrafficPolicy: Local, an address is routed only to the servers that run the Service's pods"
 	}
 	for _, p := range s.Ports {
 		if slices.Contains(other.Ports, p) {

@@ -36,7 +36,7 @@ func keepEarlierKeys(dir string, earlier []byte) error {
 	before, errBefore := encryption.Parse(earlier)
 	after, errAfter := encryption.Parse(later)
 	if err := errors.Join(errBefore, errAfter); err != nil {
-		return fmt.Errorf("%s changed while etcd was being saved, and its versions cannot be merged: %w; run bootstrap snapshot again", layout.Encryption, err)
+		return fmt.Errorf("%s changed while the snapshot was being saved, and the old and new keys cannot be merged: %w; run bootstrap snapshot again", layout.Encryption, err)
 	}
 	both, err := after.With(before).Configuration()
 	if err != nil {

@@ -123,7 +123,7 @@ func kubeVIPSessions(d device.Device, address netip.Addr) ([]session, error) {
 		return nil, err
 	}
 	if len(sessions) == 0 {
-		return nil, fmt.Errorf("the metadata of %s has no IPv%d router in bgp_neighbors for kube-vip to announce %s to; enable BGP for that family at the provider", d.Hostname, family, address)
+		return nil, fmt.Errorf("the metadata of %s has no IPv%d router in bgp_neighbors, so kube-vip cannot announce %s; enable BGP for that family at the provider", d.Hostname, family, address)
 	}
 	for _, s := range sessions {
 		if s.source != sessions[0].source {

@@ -156,7 +156,7 @@ func TestKubeVIPRefused(t *testing.T) {
 		{"a colon in the password", "147.75.194.92:6443", server("cp1", 2, "s3:cret").Device, "the BGP password in the metadata contains a colon or a comma"},
 		{"a comma in the password", "147.75.194.92:6443", server("cp1", 2, "s3,cret").Device, "the BGP password in the metadata contains a colon or a comma"},
 		{"no router of the family", "[2604:1380:1::92]:6443", change(func(d *device.Device) { d.BGPNeighbors = d.BGPNeighbors[1:] }),
-			"the metadata of cp1 has no IPv6 router in bgp_neighbors for kube-vip to announce 2604:1380:1::92 to"},
+			"the metadata of cp1 has no IPv6 router in bgp_neighbors, so kube-vip cannot announce 2604:1380:1::92"},
 		{"two sources", "147.75.194.92:6443", change(func(d *device.Device) {
 			d.Addresses = append(d.Addresses, device.Address{Prefix: prefix("10.99.20.1/31"), Gateway: addr("10.99.20.0")})
 			n := d.BGPNeighbors[1]

@@ -109,7 +109,7 @@ func TestEtcdFaults(t *testing.T) {
 	c.kubectl("create", "configmap", "marker", "--from-literal", "a=as-it-was-written")
 	const db = "/var/lib/etcd/member/snap/db"
 	for i, fault := range []struct{ script, says string }{
-		{inEtcdImage + `run --rm "etcdutl snapshot restore ` + db + ` --skip-hash-check --data-dir /root/other --initial-cluster-token other"; rm -r /var/lib/etcd/member; mv /root/other/member /var/lib/etcd`, "this member belongs to etcd cluster"},
+		{inEtcdImage + `run --rm "etcdutl snapshot restore ` + db + ` --skip-hash-check --data-dir /root/other --initial-cluster-token other"; rm -r /var/lib/etcd/member; mv /root/other/member /var/lib/etcd`, "the local etcd member belongs to cluster"},
 		{"LC_ALL=C sed -i s/as-it-was-written/as-it-was-flipped/g " + db, "data inconsistency with peers"},
 		{"dd if=/dev/urandom of=" + db + " bs=8k count=1 conv=notrunc", "cannot start from its data directory"},
 	} {

@@ -58,7 +58,7 @@ func (h *heldGO) testOldAlone(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if st = list[0]; !strings.HasPrefix(st.Waiting, "the cluster: this server was elected to create the first control plane, but rebooted; it will continue once ") {
+		if st = list[0]; !strings.HasPrefix(st.Waiting, "the cluster: this server rebooted after it was elected to create the first control plane; it will continue once ") {
 			return fmt.Errorf("it says %+v", list)
 		}
 		return nil
@@ -116,7 +116,7 @@ func (h *heldGO) testOldAmongOthers(t *testing.T) {
 	h.t = t
 	h.must(h.old.Plug(h.ctx))
 	h.awaitStopped() // its agent was started anew by systemd, when it heard of the decree
-	const void, formed = "and was superseded: the node on this server is no longer valid and will not start", "running kubeadm init again would create a second cluster"
+	const void, formed = "and was superseded: Kubernetes will not start on this server", "running kubeadm init again would create a second cluster"
 	h.staysDown(void, formed)
 	// And once more from power-on, now that it knows.
 	h.must(h.old.PowerLoss(h.ctx))

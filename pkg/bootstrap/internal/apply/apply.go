@@ -56,7 +56,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		return Revision{}, err
 	}
 	if expected != nil && *expected != now.Revision {
-		return Revision{}, fmt.Errorf("%w: expected spec revision %d, but the cluster is on revision %d because of another apply; run the command without --yes to review the changes", agent.ErrRefused, *expected, now.Revision)
+		return Revision{}, fmt.Errorf("%w: expected spec revision %d, but the cluster is on revision %d because another spec has been applied; run the command without --yes to review the changes", agent.ErrRefused, *expected, now.Revision)
 	}
 	was, err := rollout.ParseSpec("the spec in the directory", now.Text)
 	if err != nil {
@@ -171,7 +171,7 @@ func (a *Applier) currentSpec(ctx context.Context, db seam.Directory, expected *
 	case found == nil:
 		return now, 0, fmt.Errorf("the directory has no spec yet; a control plane will write it within %s: %w", rollout.PollInterval, agent.ErrNotReady)
 	case found.Revision < mirrored && (expected == nil || *expected != found.Revision):
-		return now, 0, fmt.Errorf("the directory has spec revision %d, but Kubernetes has revision %d (ConfigMap kube-system/%s): the directory was lost and rebuilt. A control plane that has revision %d will restore it within %s. "+
+		return now, 0, fmt.Errorf("the directory has spec revision %d, but Kubernetes has revision %d (ConfigMap kube-system/%s): the directory was lost and rebuilt. A control plane that has revision %d will write it to the directory within %s. "+
 			"If none does, apply with --revision %d: your file becomes revision %d and replaces the spec on every server: %w",
 			found.Revision, mirrored, rollout.SpecConfigMap, mirrored, rollout.PollInterval, found.Revision, mirrored+1, agent.ErrNotReady)
 	}

@@ -115,7 +115,7 @@ func laggingAPIServer(servers []member.Status, version string) string {
 
 // manualEdits warns about manual changes that kubeadm will overwrite.
 func (p upgradePlanner) manualEdits(ctx context.Context, rows []member.Member) []string {
-	messages := []string{"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in its ConfigMaps and in /etc/kubernetes/patches are preserved."}
+	messages := []string{"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in kubeadm's ConfigMaps and in /etc/kubernetes/patches are preserved."}
 	for _, m := range session.ControlPlanes(rows) {
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		reply, err := p.Fabric.Calls.Upkeep(ctx, agent.Peer{Inst: m.Inst, Address: m.Address}, agent.UpkeepRequest{Step: agent.UpkeepEdits})

@@ -288,7 +288,7 @@ func (n *NodeBuilder) join(ctx context.Context, d election.Decree, controlPlane 
 func (n *NodeBuilder) encryptionKeys(ctx context.Context, from agent.Peer) (encryption.Keys, error) {
 	keys, err := n.FetchKeys(ctx, from)
 	if err == nil && keys.None() {
-		err = errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no encryption key: run bootstrap rotate encryption --yes on a control plane")
+		err = errors.New("this cluster encrypts Secrets, but " + from.Address.String() + " has no Secrets encryption key: run bootstrap rotate encryption --yes on a control plane")
 	}
 	return keys, err
 }

@@ -80,7 +80,7 @@ func (s *FenceServer) Supersede(ctx context.Context, yes bool, order election.Su
 		if joined == "" {
 			joined = "none"
 		}
-		lines = append(lines, "reachable nodes that joined the cluster and must be reset: "+joined+"; unreachable nodes that joined will not start Kubernetes when they return")
+		lines = append(lines, "reachable nodes that joined the cluster and must be reset: "+joined+"; unreachable nodes that joined will not start Kubernetes when they come back online")
 		if joined != lost {
 			return lines, fmt.Errorf("%w: --lose-cluster must list exactly the nodes to be reset: expected %s, got %s", agent.ErrRefused, joined, lost)
 		}

@@ -79,7 +79,7 @@ func (s *RoleServer) EligibleProblems(status member.Status) []string {
 	servers := s.Cluster.Spec.Servers
 	if s.Self.Eligible {
 		if status.Role == member.Worker && status.Phase != member.Ready && !s.Joining() {
-			return []string{fmt.Sprintf("this server is eligible as a control plane, but the cluster already has %d, so it will join as a worker", servers.ControlPlanes)}
+			return []string{fmt.Sprintf("this server is eligible as a control plane, but will join as a worker because the cluster already has enough control planes (%d)", servers.ControlPlanes)}
 		}
 		return nil
 	}

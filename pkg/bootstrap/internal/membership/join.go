@@ -103,7 +103,7 @@ func (s *JoinServer) DropLearners(ctx context.Context, turn member.Member) error
 	for _, x := range staleLearners(members, turn.Name, turn.Address) {
 		s.Log.Warn("removing a stale etcd learner: its server lost the join turn", "name", x.Name, "address", x.Address, "turn", turn.Name)
 		if err := k.RemoveEtcdMember(ctx, x.ID); err != nil {
-			return fmt.Errorf("cannot remove the stale etcd learner %s (%s), which lost the join turn: %w: %w", x.Name, x.Address, err, agent.ErrNotReady)
+			return fmt.Errorf("cannot remove the stale etcd learner %s (%s), whose server no longer holds the join turn: %w: %w", x.Name, x.Address, err, agent.ErrNotReady)
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (s *JoinServer) recordBeforeJoin(ctx context.Context, db seam.Directory, in
 			return s.Directory.Authority.Mirror(ctx, []member.Record{r})
 		}
 	}
-	return fmt.Errorf("instance %s not found in the directory; it must claim a role first: %w", inst, agent.ErrRefused)
+	return fmt.Errorf("instance %s not found in the directory; it must request a role first: %w", inst, agent.ErrRefused)
 }
 
 // approveJoinsInterval is the delay between two watches for the CSRs of joining kubelets. It is short

@@ -220,7 +220,7 @@ func (k *KeyManager) RotateAgentCA(ctx context.Context, yes bool) ([]string, err
 	}
 	lines := []string{
 		"All members will get certificates from a new agent CA, and then stop trusting the old one. If the join policy is closed, the gossip key is also rotated.",
-		"This takes a few minutes; run bootstrap status to see the progress. Kubernetes is not affected. Workers that are powered off will catch up when they return.",
+		"This takes a few minutes; run bootstrap status to see the progress. Kubernetes is not affected. Workers that are powered off will be updated when they come back online.",
 		"Run bootstrap snapshot afterwards: workers will reject a new server that is restored from an older snapshot.",
 		"DANGER: after the rotation, control planes can no longer run an older agent release.",
 	}

@@ -162,7 +162,7 @@ func (l *Leaver) explainLeaveError(ctx context.Context, err error) error {
 	if listErr == nil && planes == 1 && l.Board.Read().Role == member.ControlPlane {
 		return fmt.Errorf("%w: this server is the only control plane and cannot leave; to destroy the cluster, run bootstrap reset --force", agent.ErrRefused)
 	}
-	return fmt.Errorf("no other control plane is reachable to remove this server; start one, or allow traffic to its agent port: %w: %w", err, agent.ErrNotReady)
+	return fmt.Errorf("no other control plane is reachable to remove this server; power one on, or allow traffic to its agent port: %w: %w", err, agent.ErrNotReady)
 }
 
 // requestStep asks another control plane to run one step of this server's removal. A refusal is final,

@@ -101,7 +101,7 @@ func (p *JoinPolicy) view(ctx context.Context, age time.Duration) (*policyView, 
 func (p *JoinPolicy) admit(ctx context.Context, k door.Knock, age time.Duration) (door.Verdict, error) {
 	if p.Fence.Decree().Phase != election.PhaseSealed {
 		if p.Fabric.Keys.State().Closed {
-			return door.Verdict{}, fmt.Errorf("this server has not yet learned that the cluster has formed: %w", agent.ErrNotReady)
+			return door.Verdict{}, fmt.Errorf("this server has no record yet that the cluster has formed: %w", agent.ErrNotReady)
 		}
 		return door.Verdict{}, nil
 	}
@@ -183,7 +183,7 @@ func (p *JoinPolicy) Keys(ctx context.Context, from agent.Caller, r agent.KeysRe
 		}
 	}
 	if row.Inst == "" {
-		return reply, fmt.Errorf("member %s with this key not found in the directory; keys are only sent to members: %w", from.Inst, agent.ErrRefused)
+		return reply, fmt.Errorf("instance %s is not listed in the directory with the key that it presented; keys are only sent to members: %w", from.Inst, agent.ErrRefused)
 	}
 	own := p.Fabric.Keys.State()
 	if reply.Soon = v.keys(own).Due(); row.Role == member.Worker && digest(revoked) != r.Revoked {
@@ -301,7 +301,7 @@ func PolicyChange(was, is cluster.Enrol, servers func() []member.Status) (refuse
 			return fmt.Sprintf("the agent on %s is too old or still in its trial period, and could keep admitting any server; upgrade the agents before closing the join policy", s.Name), nil
 		}
 		if s.Role == member.ControlPlane && s.Time.IsZero() {
-			next = append(next, fmt.Sprintf("DANGER: %s is unreachable. If it returns with an older agent, it will admit any server until the agent is upgraded.", s.Name))
+			next = append(next, fmt.Sprintf("DANGER: %s is unreachable. If it comes back online with an older agent, it will admit any server until the agent is upgraded.", s.Name))
 		}
 	}
 	return "", append(next, "This closes the join policy. Existing members are not affected, even if they are powered off. New servers need an invitation or an approval; see docs/joining.md.")

@@ -81,7 +81,7 @@ func (rm *Remover) removeEtcd(ctx context.Context, d departure) error {
 		members, err = k.EtcdMembers(ctx)
 		for _, m := range members {
 			if m.ID == d.etcd.ID {
-				err = fmt.Errorf("the member is still listed: %w", agent.ErrNotReady)
+				err = fmt.Errorf("etcd still lists the member: %w", agent.ErrNotReady)
 			}
 		}
 	}
@@ -107,7 +107,7 @@ func (rm *Remover) removeNode(ctx context.Context, db seam.Directory, d departur
 func (d departure) describeVoters() []string {
 	var lines []string
 	if d.votes {
-		lines = append(lines, fmt.Sprintf("Its etcd member will be removed (remaining voters: %d).", d.voters))
+		lines = append(lines, fmt.Sprintf("The server's etcd member will be removed (remaining voters: %d).", d.voters))
 		if d.voters < 3 {
 			lines = append(lines, "DANGER: with fewer than three voters, etcd cannot tolerate a member failure until a new server has joined.")
 		}
@@ -140,7 +140,7 @@ func (rm *Remover) Leave(ctx context.Context, from agent.Caller, r agent.LeaveRe
 		return reply, err
 	}
 	if d.removal.Member.HW == member.UnknownHW {
-		return reply, fmt.Errorf("%w: instance %s does not belong to any server; it is a placeholder for the unknown instance of %s", agent.ErrRefused, from.Inst, d.removal.Member.Name)
+		return reply, fmt.Errorf("%w: instance ID %s is a placeholder: the real instance ID of %s is unknown", agent.ErrRefused, from.Inst, d.removal.Member.Name)
 	}
 	name := d.removal.Member.Name
 	rm.Log.Info("member is leaving", "name", name, "inst", from.Inst, "step", r.Step)
@@ -195,9 +195,9 @@ func describeLeave(d departure, pods []plan.Pod) []string {
 	}
 	lines = append(lines, d.describeVoters()...)
 	lines = append(lines, "kubeadm reset will stop all remaining containers on this server.",
-		"Its Node and directory entry will be deleted, and its certificate revoked. It cannot rejoin until you run bootstrap reset --yes and reboot.")
+		"The server's Node and directory entry will be deleted, and its certificate revoked. The server cannot rejoin until you run bootstrap reset --yes and reboot.")
 	if d.removal.Role == member.ControlPlane {
-		lines = append(lines, "DANGER: all CA keys remain on its disk until you run bootstrap reset.")
+		lines = append(lines, "DANGER: all CA keys remain on the server's disk until you run bootstrap reset.")
 	}
 	return lines
 }

@@ -110,13 +110,13 @@ func DescribeRemoval(plan member.Removal) []string {
 	}
 	lines = append(lines, fmt.Sprintf("Kubernetes will not be changed. To remove the Node, run: kubectl drain %s --ignore-daemonsets --delete-emptydir-data; kubectl delete node %s", m.Name, m.Name))
 	if m.HW == member.UnknownHW {
-		lines = append(lines, "DANGER: its directory entry was rebuilt from its Node and has no instance ID, so its certificate remains valid.")
+		lines = append(lines, "DANGER: the server's directory entry was rebuilt from its Node and has no instance ID, so its certificate remains valid.")
 	}
 	if strings.Contains(plan.Node, "voter") && plan.Voters < 3 {
 		lines = append(lines, fmt.Sprintf("DANGER: the number of directory voters will drop to %d. With fewer than three, the directory cannot tolerate a failure until another control plane joins.", plan.Voters))
 	}
 	if plan.Role == member.ControlPlane {
-		lines = append(lines, "DANGER: its disk still contains all CA keys. Wipe the disk.")
+		lines = append(lines, "DANGER: the server's disk still contains all CA keys. Wipe the disk.")
 	}
 	if plan.Role != member.NoRole {
 		lines = append(lines, "DANGER: this instance can never rejoin. To use the server again, reinstall it.")

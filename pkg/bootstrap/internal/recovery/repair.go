@@ -54,7 +54,7 @@ func (r *EtcdRepair) Run(ctx context.Context, d election.Decree) error {
 		}
 		err := r.etcd.Hold()
 		if err == nil {
-			err = r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "etcd", Text: "the member will rejoin", Do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
+			err = r.ControlPlaneLock.Do(ctx, session.LockedTask{Kind: "etcd", Text: "the etcd member will rejoin", Do: func(ctx context.Context) error { return r.rejoin(ctx, d) }})
 		}
 		r.setStatus(err)
 	}

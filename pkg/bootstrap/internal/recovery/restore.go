@@ -290,7 +290,7 @@ func (c *Controller) catchUpKeys(ctx context.Context, life election.Life) (progr
 	if restorerVisible || c.progress != progress || c.Now().Sub(c.since) < KeysTimeout {
 		return progress, err
 	}
-	c.Log.Warn("no control plane sent the Secrets encryption keys, so this server keeps its own; once the others are back, run bootstrap rotate encryption --yes", "error", err)
+	c.Log.Warn("no control plane sent the Secrets encryption keys, so this server keeps its existing keys; once the other control planes are running, run bootstrap rotate encryption --yes", "error", err)
 	return Progress{}, nil
 }
 

@@ -48,7 +48,7 @@ func (a *Announcer) Run(ctx context.Context, controlPlane bool) {
 	elasticIPs, services := plan.Announces(a.Cluster.Spec, a.Self.Device, controlPlane)
 	former, planned, err := a.speaker.Planned()
 	if err != nil {
-		a.Log.Warn("cannot read the BGP speaker's previous plan", "error", err)
+		a.Log.Warn("cannot read the BGP speaker's previous configuration", "error", err)
 	}
 	if !elasticIPs && !services {
 		spec := a.Cluster.Spec

@@ -107,7 +107,7 @@ func (c ClockReading) Problem(policy string, quorum int) string {
 	}
 	if policy == cluster.TimeAuto && c.Waited < ntpTimeout {
 		// Omit the remaining time, because every change to the message is logged.
-		return fmt.Sprintf("the clock is not synchronised by NTP yet; after %s it will be compared with the peers' clocks instead (spec.time.require: auto)", ntpTimeout)
+		return fmt.Sprintf("the clock is not synchronised by NTP yet; after %s it will be compared with the clocks of other servers instead (spec.time.require: auto)", ntpTimeout)
 	}
 	if len(c.Offsets) < quorum {
 		return fmt.Sprintf("not enough servers reported their time to verify the clock: got %d, need %d", len(c.Offsets), quorum)

@@ -198,7 +198,7 @@ func (f *Fence) Order(ctx context.Context, e election.Event, yes bool) (preview 
 	if cmd.taken.CompareAndSwap(false, true) {
 		return preview, nil, errors.New("timed out waiting for this server's fence to process the command; nothing was changed (see bootstrap status)")
 	}
-	return preview, nil, errors.New("this server's fence accepted the command, but it takes effect only once it is written to disk (see bootstrap status for the cause of the delay)")
+	return preview, nil, errors.New("the command was accepted, but will not take effect until the fence state is written to disk (see bootstrap status for the cause of the delay)")
 }
 
 func (f *Fence) setTimer(ctx context.Context, s election.SetTimer) {

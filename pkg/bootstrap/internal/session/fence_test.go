@@ -57,7 +57,7 @@ func TestOrderWhileTheDiskIsFull(t *testing.T) {
 			t.Error("the order was carried out after all")
 		}
 		full.Store(true)
-		give("takes effect only once it is written to disk")
+		give("will not take effect until the fence state is written to disk")
 		full.Store(false)
 		time.Sleep(time.Minute) // virtual
 		synctest.Wait()

@@ -177,7 +177,7 @@ func (r *Registration) ClaimAgain(ctx context.Context, d election.Decree) error 
 	role := r.Board.Read().Role
 	got, err := r.claim(ctx, d, r.Self.Eligible && role == member.ControlPlane)
 	if err == nil && got != role {
-		return fmt.Errorf("this server was a %s, but the directory was lost and rebuilt without it, and now lists it as a %s: reinstall this server", role, got)
+		return fmt.Errorf("this server was a %s, but the rebuilt directory had no record of it and has registered it as a %s: reinstall this server", role, got)
 	}
 	return err
 }

@@ -104,7 +104,7 @@ func CallFirst(ctx context.Context, planes []agent.Peer, call func(context.Conte
 		errs = append(errs, err)
 	}
 	if len(errs) == 0 {
-		return errors.New("no control plane is reachable; power one on, or check that this server can reach its gossip port")
+		return errors.New("no control plane is reachable; power one on, or check that this server can reach a control plane's gossip port")
 	}
 	return errors.Join(slices.CompactFunc(errs, func(a, b error) bool { return a.Error() == b.Error() })...)
 }

@@ -255,7 +255,7 @@ func unresponsiveStatus(reply session.Reply, rows []member.Member) member.Status
 func (r *Reporter) AgentAnswer() (sha256 string, ready bool, err error) {
 	st := r.Board.Read()
 	if st.Agent.SHA256 == "" {
-		return "", false, fmt.Errorf("the agent has not identified its own binary yet: %w", agent.ErrNotReady)
+		return "", false, fmt.Errorf("the agent has not computed the sha256 of its binary yet: %w", agent.ErrNotReady)
 	}
 	return st.Agent.SHA256, st.Phase == member.Ready || r.AwaitsAgent.Load(), nil
 }

@@ -228,7 +228,7 @@ func (c *coordinator) tidy(ctx context.Context) error {
 			cancel()
 		}
 		if release(); err != nil {
-			c.session.Log.Debug("cannot remove finished turns from the ledger", "error", err)
+			c.session.Log.Debug("cannot remove the records of finished upkeep turns", "error", err)
 		}
 	}
 	return nil

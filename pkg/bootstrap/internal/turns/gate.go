@@ -64,7 +64,7 @@ func (g *Gate) requestTurn(ctx context.Context, r agent.TurnRequest) agent.TurnR
 		return agent.TurnReply{Why: "cannot request the upkeep turn from a control plane: " + err.Error()}
 	}
 	if !v.Granted {
-		v.Why = cmp.Or(session.Sanitise(v.Why, 1000), "the control plane refused the upkeep turn without a reason")
+		v.Why = cmp.Or(session.Sanitise(v.Why, 1000), "the control plane denied the request for the upkeep turn without giving a reason")
 	}
 	return v
 }

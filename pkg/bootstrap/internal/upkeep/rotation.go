@@ -84,7 +84,7 @@ func (s *EncryptionServer) RotateEncryption(ctx context.Context, yes, begin bool
 		return Rotation{State: describeRotation(keys)}, nil
 	}
 	if late := notLoaded(holders); len(late) > 0 {
-		return Rotation{State: fmt.Sprintf("Waiting for the API server on %s to load its keys; it checks for changes every minute.", strings.Join(late, ", "))}, nil
+		return Rotation{State: fmt.Sprintf("Waiting for the API server on %s to load the Secrets encryption keys; it checks for changes every minute.", strings.Join(late, ", "))}, nil
 	}
 	if begin && !encryption.UnderWay(keys) {
 		return s.beginRotation(ctx, holders)
@@ -213,7 +213,7 @@ func (s *EncryptionServer) rotate(ctx context.Context, holders []keyHolder, keys
 	switch step {
 	case encryption.Settled:
 		s.known = nil // drop the old keys from memory too
-		r.Done, r.State = true, fmt.Sprintf("All Secrets are encrypted with key %s, and all API servers have it.", keys[0].Writes())
+		r.Done, r.State = true, fmt.Sprintf("All Secrets are encrypted with key %s, and all API servers have this key.", keys[0].Writes())
 		return r, nil
 	case encryption.Rewrite:
 		err := s.rewriteSecrets(ctx, keys[0].Writes())

@@ -126,7 +126,7 @@ func (k Members) Import(data []byte) error {
 	case err != nil || unread != nil || keys.State.Compare(own.State) <= 0:
 		return errors.Join(err, unread)
 	case first == nil || !keys.Continues(own, identity.Hash(first)):
-		return errors.New("the keys received from a control plane do not chain to this server's keys")
+		return errors.New("the keys received from a control plane do not belong to this server's agent CA chain")
 	}
 	return k.store(keys)
 }

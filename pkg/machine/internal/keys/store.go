@@ -283,7 +283,7 @@ func (s *Store) Open(sealed []byte) ([]byte, error) {
 	key := s.seal
 	s.mu.Unlock()
 	if key == nil {
-		return nil, errors.New("cannot decrypt: this server has not requested any keys")
+		return nil, errors.New("cannot decrypt the received keys: this server has not requested any")
 	}
 	return key.Open(sealInfo, sealed)
 }

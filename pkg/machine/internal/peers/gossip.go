@@ -94,7 +94,7 @@ func (g *Group) copyAt(peers []gossip.Peer) netip.Addr {
 	defer g.mu.Unlock()
 	for _, p := range peers {
 		if p.Inst != g.inst && p.Address == g.duplicate {
-			g.log.Info("the clone of this server is gone: a different instance now has its address, so this server resumes voting", "address", g.duplicate, "inst", p.Inst)
+			g.log.Info("the clone of this server is gone and its address is now used by another instance; resuming voting", "address", g.duplicate, "inst", p.Inst)
 			g.duplicate = netip.Addr{}
 		}
 	}

@@ -146,7 +146,7 @@ func (r NetworkRemains) withdraw(ctx context.Context) error {
 	}
 	if r.speakerRunning {
 		if err := r.reset.StopSpeaker(ctx); err != nil {
-			return fmt.Errorf("nothing was removed, because the speaker did not stop: %w", err)
+			return fmt.Errorf("nothing was removed, because the BGP speaker did not stop: %w", err)
 		}
 	}
 	if r.kubeVIP {

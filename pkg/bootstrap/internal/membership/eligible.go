@@ -78,7 +78,7 @@ func (s *RoleServer) deferClaim(c member.Claim, rows []member.Member) error {
 func (s *RoleServer) EligibleProblems(status member.Status) []string {
 	servers := s.Cluster.Spec.Servers
 	if s.Self.Eligible {
-		if status.Role == member.Worker && status.Phase != member.Ready && !s.Joining() {
+		if status.Role == member.Worker && status.Phase != member.Ready && status.NodeCA == "" && !s.Joining() {
 			return []string{fmt.Sprintf("this server is eligible as a control plane, but will join as a worker because the cluster already has enough control planes (%d)", servers.ControlPlanes)}
 		}
 		return nil

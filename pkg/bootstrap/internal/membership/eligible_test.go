@@ -193,3 +193,17 @@ func TestWhyNotEligible(t *testing.T) {
 		}
 	}
 }
+
+// The note on the role must not be shown later as the cause of an unrelated fault.
+func TestRoleNoteEndsWithTheJoin(t *testing.T) {
+	roles := newRoles(time.Now)
+	roles.Self.Eligible = true
+	status := member.Status{Member: member.Member{Role: member.Worker, Phase: member.Waiting}}
+	if got := roles.EligibleProblems(status); len(got) != 1 {
+		t.Errorf("before the join: got %q, want one note", got)
+	}
+	status.NodeCA = "sha256:cluster"
+	if got := roles.EligibleProblems(status); got != nil {
+		t.Errorf("after the join: got %q, want none", got)
+	}
+}

@@ -84,7 +84,7 @@ func TestBakedArtefacts(t *testing.T) {
 	}
 	out, _ := bake(0, "--lock", writeLock(t, lock), "--from", mirror)
 	for _, pin := range lock.Artifacts {
-		if line := "laid " + layout.Local.BakedArtifacts() + "/" + pin.For(runtime.GOARCH).SHA256 + "\n"; !strings.Contains(out, line) {
+		if line := "installed " + layout.Local.BakedArtifacts() + "/" + pin.For(runtime.GOARCH).SHA256 + "\n"; !strings.Contains(out, line) {
 			t.Errorf("%q is not said in %s", line, out)
 		}
 	}
@@ -143,7 +143,7 @@ func TestBakedArtefactsFromMirrors(t *testing.T) {
 		body, want string
 		code       int
 	}{
-		{"another one", "it is another file", cli.Failed},
+		{"another one", "wrong file", cli.Failed},
 		{"a kubelet", "", 0},
 	} {
 		body = step.body
@@ -179,11 +179,11 @@ func TestBakeLockProblems(t *testing.T) {
 		code int
 		want string
 	}{
-		{"a directory alone", []string{"--root", emptyRoot(t), "--from", mirror}, cli.Usage, "add --lock FILE"},
-		{"no lock file", []string{"--root", emptyRoot(t), "--lock", "missing.yaml"}, cli.Data, "userdata lock writes it"},
+		{"a directory alone", []string{"--root", emptyRoot(t), "--from", mirror}, cli.Usage, "--from requires --lock"},
+		{"no lock file", []string{"--root", emptyRoot(t), "--lock", "missing.yaml"}, cli.Data, "create it with userdata lock"},
 		{"a broken lock file", []string{"--root", emptyRoot(t), "--lock", broken}, cli.Data, "lock.yaml:1:1: apiVersion: is missing"},
 		{"no directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", broken}, cli.Failed, "is not a directory"},
-		{"not in the directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", t.TempDir()}, cli.Failed, "kubelet cannot be downloaded: file://"},
+		{"not in the directory", []string{"--root", emptyRoot(t), "--lock", writeLock(t, lock), "--from", t.TempDir()}, cli.Failed, "cannot download kubelet: file://"},
 		{"another agent", []string{"--root", emptyRoot(t), "--lock", writeLock(t, other), "--from", mirror}, cli.Data, "but the lock file pins abab"},
 		{"a link out of the root", []string{"--root", linked, "--lock", writeLock(t, lock), "--from", mirror}, cli.Failed, "escapes"},
 	} {

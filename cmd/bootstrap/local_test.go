@@ -44,7 +44,7 @@ func TestActIsADryRunFirst(t *testing.T) {
 		want string
 		done int
 	}{
-		{false, "lets x in\nNothing was done: add --yes to do it.\n", 0},
+		{false, "lets x in\nDry run: nothing was changed. Add --yes to proceed.\n", 0},
 		{true, "lets x in\n", 1},
 	} {
 		var out bytes.Buffer
@@ -73,7 +73,7 @@ func TestActFails(t *testing.T) {
 		}
 	}
 	socket := actAt(t, new(int), nil)
-	if err := runAct(t.Context(), io.Discard, socket, "other", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "another version") {
+	if err := runAct(t.Context(), io.Discard, socket, "other", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "different versions") {
 		t.Errorf("an act that the agent does not know: %v", err)
 	}
 	if err := runAct(t.Context(), io.Discard, socket+"x", "test", true, testAct{}); cli.CodeOf(err) != cli.Unavailable || !strings.Contains(err.Error(), "systemctl status muster") {

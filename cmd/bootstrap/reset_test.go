@@ -124,14 +124,14 @@ func TestReset(t *testing.T) {
 	}
 	before := filesBelow(t, root)
 	_, err := run(true, false)
-	if err == nil || cli.CodeOf(err) != cli.Permission || !strings.Contains(err.Error(), "worker of the formed cluster") {
+	if err == nil || cli.CodeOf(err) != cli.Permission || !strings.Contains(err.Error(), "worker node in the cluster") {
 		t.Fatalf("a healthy worker: %v, expected a refusal with exit code 77", err)
 	}
 	said, err := run(false, true)
 	mustDo(t, err)
 	want := `stop muster.service
 stop kubelet.service
-run kubeadm reset, which stops the pods and, if its API server answers, removes this server's etcd member
+run kubeadm reset, which stops the pods and, if the API server is reachable, removes this server's etcd member
 empty /etc/kubernetes
 empty /var/lib/kubelet
 empty /var/lib/etcd
@@ -141,9 +141,9 @@ remove /var/lib/muster/directory
 remove /var/lib/muster/device.json
 remove /run/muster/announce.json
 remove /var/lib/muster/directory-e0-g0.made
-remove /var/lib/muster/elect, this server's vote and instance
-DANGER: its pods are killed without warning, and its node stays in Kubernetes until somebody deletes it.
-Nothing was done: add --yes to do it.
+remove /var/lib/muster/elect (this server's vote and instance ID)
+DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.
+Dry run: nothing was changed. Add --yes to proceed.
 `
 	if diff := cmp.Diff(want, said); diff != "" {
 		t.Errorf("the list (-want +got):\n%s", diff)
@@ -175,7 +175,7 @@ Nothing was done: add --yes to do it.
 	if diff := cmp.Diff(left, filesBelow(t, root)); diff != "" { // the unit takes its permission away
 		t.Errorf("left on the disk (-want +got):\n%s", diff)
 	}
-	if said, err := run(true, false); err != nil || said != "There is nothing to reset.\n" {
+	if said, err := run(true, false); err != nil || said != "Nothing to reset.\n" {
 		t.Errorf("once more: %q, %v", said, err)
 	}
 }

@@ -34,14 +34,14 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 		if !one.Restored.IsZero() {
 			tested = "last test restore " + roughly(now.Sub(one.Restored)) + " ago"
 		}
-		fmt.Fprintf(w, "snapshot: %s old, revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
+		fmt.Fprintf(w, "snapshot: %s old, etcd revision %d, %s, on %s; %s\n", roughly(now.Sub(one.Time)), one.Revision, megabytes(one.Size), places(one), tested)
 		if one.Recipients == 0 {
-			fmt.Fprintln(w, "WARNING: only the control planes can open this snapshot, so it is lost with them: set spec.upkeep.snapshots.recipients")
+			fmt.Fprintln(w, "WARNING: only the control planes can decrypt this snapshot, so it is unusable if they are all lost: set spec.upkeep.snapshots.recipients")
 		}
 	}
 	for _, s := range servers {
 		if s.Upkeep.State == member.UpkeepRolledBack {
-			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep does not go on\".\n", s.Name, s.Upkeep.Ordered)
+			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, s.Upkeep.Ordered)
 		}
 	}
 	if !caEnd.IsZero() {
@@ -65,7 +65,7 @@ func writeUpkeep(w io.Writer, name string, s member.Status) {
 	if u.Task != "" || u.Detail != "" {
 		fmt.Fprintf(w, "%s: %s\n", name, what)
 	}
-	if s.Etcd != "" {
+	if s.States().EtcdRejoining {
 		fmt.Fprintf(w, "%s: %s\n", name, oneLine(s.Etcd))
 	}
 	if s.Snapshots.Saving {

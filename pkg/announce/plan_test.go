@@ -80,20 +80,20 @@ func TestReadPlan(t *testing.T) {
 		{"version", func(p *plan.Announcement) { p.Version = 3 }, "version 3, expected 1 or 2"},
 		{"Services", func(p *plan.Announcement) { *p = servicePlan() }, ""},
 		{"of a worker", func(p *plan.Announcement) { *p = servicePlan().ForServices() }, ""},
-		{"Services in the first version", func(p *plan.Announcement) { *p = servicePlan(); p.Version = 1 }, "expected version 2"},
+		{"Services in the first version", func(p *plan.Announcement) { *p = servicePlan(); p.Version = 1 }, "requires version 2"},
 		{"Elastic IPs of a worker", func(p *plan.Announcement) { *p = servicePlan(); p.HealthURL = "" }, `healthURL ""`},
 		{"no Service address", func(p *plan.Announcement) { *p = servicePlan(); p.ServiceURL = "" }, `serviceURL ""`},
 		{"a network of Services", func(p *plan.Announcement) {
 			*p = servicePlan()
 			p.Services[0].Prefix = netip.MustParsePrefix("147.75.41.0/24")
-		}, `address "147.75.41.0/24" of a Service`},
+		}, `Service address "147.75.41.0/24"`},
 		{"health port", func(p *plan.Announcement) { *p = servicePlan(); p.Services[0].HealthURL = "10.70.1.1:31999" }, "expected http://ADDRESS:PORT/"},
 		{"limit", func(p *plan.Announcement) { *p = servicePlan(); p.MaxPrefixes = -1 }, "maxPrefixes -1"},
 		{"router id", func(p *plan.Announcement) { p.RouterID = netip.MustParseAddr("::1") }, `routerID "::1"`},
-		{"as", func(p *plan.Announcement) { p.AS = 0 }, "as 0"},
+		{"as", func(p *plan.Announcement) { p.AS = 0 }, `field "as" is 0`},
 		{"no peers", func(p *plan.Announcement) { p.Peers = nil }, "no peers"},
 		{"mixed families", func(p *plan.Announcement) { p.Peers[0].Source = netip.MustParseAddr("fd00::1") }, "one family"},
-		{"peer as", func(p *plan.Announcement) { p.Peers[0].AS = 0 }, "router's number"},
+		{"peer as", func(p *plan.Announcement) { p.Peers[0].AS = 0 }, "router's AS number"},
 		{"long password", func(p *plan.Announcement) {
 			p.Peers[0].Password = cluster.Secret(strings.Repeat("s3cret-s3cret", 7))
 		}, "91 bytes"},
@@ -148,29 +148,29 @@ func TestReason(t *testing.T) {
 		f    facts
 		says string
 	}{
-		{"source missing", p, facts{}, "10.70.1.1 is on no interface"},
+		{"source missing", p, facts{}, "10.70.1.1 is not assigned to any interface"},
 		{"no route", p, facts{sourceHere: true, routeErr: unix.ENETUNREACH}, "no route to 169.254.255.1"},
-		{"refused", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "dial tcp: connect: connection refused"}, "refuses"},
-		{"host unreachable", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "connect: no route to host"}, "no router on the way"},
+		{"refused", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "dial tcp: connect: connection refused"}, "refused the connection"},
+		{"host unreachable", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "connect: no route to host"}, "is unreachable (no route to host)"},
 		{"public way", p, facts{sourceHere: true, routeSrc: netip.MustParseAddr("147.75.1.3"), dialErr: "i/o timeout"}, "would send from 147.75.1.3"},
 		{"silence with a password", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout"}, "MD5"},
-		{"silence without", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout"}, "does not know this server"},
-		{"signed otherwise", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{wrong: 3, missing: 1}}, "signs with another MD5 password: the kernel dropped 3"},
-		{"unsigned", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{missing: 2}}, "answers without MD5"},
+		{"silence without", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout"}, "is not configured for this server"},
+		{"signed otherwise", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{wrong: 3, missing: 1}}, "uses a different MD5 password: the kernel dropped 3"},
+		{"unsigned", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{missing: 2}}, "responds without MD5"},
 		{"signed for nothing", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{unexpected: 2}}, "the metadata has no password"},
-		{"counters of others", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{missing: 2, wrong: 2}}, "does not know this server"},
-		{"their AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 2, subcode: 2}, as: 65000}, "169.254.255.1 has another AS number than 65530"},
-		{"our AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 2, subcode: 2}, as: 65000, dialErr: "notification-received"}, "another AS number than 65000"},
-		{"our AS, most likely", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true}, as: 65000, dialErr: "read-failed"}, "AS mismatch suspected: 169.254.255.1 answers"},
-		{"our AS, when it was asked", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true, code: 2, subcode: 2}, as: 65000, dialErr: "read-failed"}, "AS mismatch: 169.254.255.1 knows this server by another AS number than 65000"},
-		{"notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 3}}, "169.254.255.1 ended the session with the notification code 6(cease)"},
+		{"counters of others", open, facts{sourceHere: true, routeSrc: p.Source, dialErr: "i/o timeout", md5: md5Counters{missing: 2, wrong: 2}}, "is not configured for this server"},
+		{"their AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 2, subcode: 2}, as: 65000}, "the AS number of 169.254.255.1 is not 65530"},
+		{"our AS", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 2, subcode: 2}, as: 65000, dialErr: "notification-received"}, "an AS number other than 65000"},
+		{"our AS, most likely", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true}, as: 65000, dialErr: "read-failed"}, "AS mismatch suspected: 169.254.255.1 replied"},
+		{"our AS, when it was asked", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{untold: true, code: 2, subcode: 2}, as: 65000, dialErr: "read-failed"}, "AS mismatch: 169.254.255.1 expects an AS number other than 65000"},
+		{"notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 3}}, "169.254.255.1 closed the session (notification: code 6(cease)"},
 		{"too many prefixes", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{code: 6, subcode: 1}, dialErr: "notification-received"}, "set network.bgp.maxPrefixes"},
-		{"silence", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 4}}, "169.254.255.1 has stopped answering (hold timer expired): it is off, or packets are lost"},
-		{"own notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 5}}, "this server ended the session with 169.254.255.1 with the notification code 5(fsm) subcode 0(undefined)"},
-		{"closed", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "read-failed"}, "ended: read-failed"},
+		{"silence", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 4}}, "169.254.255.1 stopped responding (hold timer expired): the router is down, or packets are being dropped"},
+		{"own notification", p, facts{sourceHere: true, routeSrc: p.Source, note: notification{sent: true, code: 5}}, "this server closed the session with 169.254.255.1 (notification: code 5(fsm) subcode 0(undefined))"},
+		{"closed", p, facts{sourceHere: true, routeSrc: p.Source, dialErr: "read-failed"}, "failed: read-failed"},
 		{"just started", p, facts{sourceHere: true, routeSrc: p.Source}, "not up yet"},
 	} {
-		got := reason(tc.peer, tc.f)
+		got, _ := reason(tc.peer, tc.f)
 		if !strings.Contains(got, tc.says) || strings.Contains(got, "s3cret") {
 			t.Errorf("%s: %q, want %q and no password", tc.name, got, tc.says)
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -13,7 +14,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 	behindDoor(t, 1, 0, func(w *world) []string { w.book.founded = time.Now().Add(-door.FoundingTime); return nil }, func(t *testing.T, w *world, on []string) {
 		late := w.stranger("w2")
 		w.powerOn(late)
-		w.awaitKnock(late, "it has no invitation")
+		w.awaitKnock(late, "the server has no invitation")
 		w.powerOff(late.name)
 		fingerprint := member.Fingerprint(late.key)
 		approve := func() {
@@ -31,15 +32,15 @@ func TestUnusedApprovalExpires(t *testing.T) {
 		w.mu.Lock()
 		w.book.admissions[0].Until = time.Now().Add(time.Minute) // two days of agents take too long
 		w.mu.Unlock()
-		if pass(2 * keysEvery); len(open()) > 0 {
+		if pass(2 * membership.KeySyncInterval); len(open()) > 0 {
 			t.Errorf("after it has expired, status lists %+v", open())
 		}
 		w.powerOn(late)
-		w.awaitKnock(late, "its admission by approval expired")
+		w.awaitKnock(late, "admission by approval expired")
 
 		approve()
 		w.formed(2*time.Minute, late.name)
-		if pass(2 * keysEvery); len(open()) > 0 {
+		if pass(2 * membership.KeySyncInterval); len(open()) > 0 {
 			t.Errorf("after the server has joined, status lists %+v", open())
 		}
 	})

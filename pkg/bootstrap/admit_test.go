@@ -1,19 +1,16 @@
 package bootstrap
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -55,7 +52,7 @@ func TestMemberWithABadName(t *testing.T) {
 			}
 		}
 		from.Address = netip.MustParseAddr("192.0.2.66")
-		if _, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "taken") {
+		if _, err := w.named("cp1").server().ClaimRole(t.Context(), from, agent.RoleRequest{Name: "w1", Address: from.Address, Joining: true}); err == nil || !strings.Contains(err.Error(), "already in use") {
 			t.Errorf("the name of a member: %v, want the directory's answer", err)
 		}
 		if diff := cmp.Diff(before, rows(), cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
@@ -77,7 +74,7 @@ func TestMemberWithABadName(t *testing.T) {
 func TestMemberWithTwoNetworksRejoins(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		a := w.named("w1").agent()
-		from := agent.Caller{Inst: a.self.Inst, HW: a.self.HW, Address: netip.MustParseAddr("192.0.2.66")}
+		from := agent.Caller{Inst: a.session.Self.Inst, HW: a.session.Self.HW, Address: netip.MustParseAddr("192.0.2.66")}
 		if m, err := w.named("cp1").server().JoinMaterial(t.Context(), from); err != nil || m.Token == "" {
 			t.Errorf("%+v, %v", m, err)
 		}
@@ -121,34 +118,13 @@ func TestServersInARange(t *testing.T) {
 			w.boot(name)
 		}
 		pass(time.Minute)
-		if st := w.status("cp1"); !strings.Contains(st.Waiting, "this server's network 198.18.7.0/24 overlaps 198.18.0.0/16, the range of Services") {
+		if st := w.status("cp1"); !strings.Contains(st.Waiting, "this server's network 198.18.7.0/24 overlaps 198.18.0.0/16, the range for Services") {
 			t.Errorf("cp1 waits for %q", st.Waiting)
 		}
 		w.boot("cp3")
 		w.formed(10*time.Minute, "cp1", "cp2", "cp3", "w1")
 		if inits, _ := w.ledger(); len(inits) != 1 || inits[0] != "cp3" {
 			t.Errorf("%v initialised, expected cp3", inits)
-		}
-	})
-}
-
-// refusing is a control plane whose API server refuses its agent, and says when.
-type refusing struct{ Kubernetes }
-
-func (refusing) Joined() bool { return true }
-func (refusing) ApproveJoins(context.Context) error {
-	return fmt.Errorf("x509: certificate has expired or is not yet valid: current time %s is after 1999-12-31T00:00:00Z", time.Now().Format(time.RFC3339))
-}
-
-// An API server may refuse for hours, twice a second.
-func TestRefusedApprovalIsSaidOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
-		defer cancel()
-		var journal strings.Builder
-		approveJoins(ctx, refusing{}, slog.New(slog.NewTextHandler(&journal, nil)))
-		if lines := strings.Count(journal.String(), "\n"); lines != 1 {
-			t.Errorf("%d lines in the journal, expected 1", lines)
 		}
 	})
 }
@@ -160,15 +136,15 @@ func TestOldServersAndAnUpgradedCluster(t *testing.T) {
 		w.cluster.Spec.Kubernetes.Version = "v1.36.3"
 		w.boot("cp1", "cp2", "w1", "w2")
 		w.mu.Lock()
-		w.book.configMaps = map[string]versioned{kubeadmConfig: {version: 1, data: map[string]string{
-			clusterConfiguration: "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.36.8\n"}}}
+		w.book.configMaps = map[string]versioned{session.KubeadmConfigMap: {version: 1, data: map[string]string{
+			session.KubeadmConfigKey: "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.36.8\n"}}}
 		w.mu.Unlock()
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.cluster.Spec.Kubernetes.Version = "v1.35.8"
 		w.boot("cp3")
 		pass(time.Minute)
-		st := w.named("cp3").agent().board.read()
-		const want = "this server has Kubernetes v1.35.8, the cluster runs v1.36.8, and a control plane must have the same minor version"
+		st := w.named("cp3").agent().session.Board.Read()
+		const want = "this server has Kubernetes v1.35.8, but the cluster runs v1.36.8, and a control plane must have the same minor version"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
 			t.Errorf("phase %s, waits for %q, problem %q", st.Phase, st.Waiting, st.Problem)
 		}

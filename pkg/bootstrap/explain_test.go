@@ -1,15 +1,11 @@
 package bootstrap
 
 import (
-	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
-	"unicode/utf8"
-
-	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
@@ -19,7 +15,7 @@ import (
 // says fails unless a server waits in a phase, with a sentence that holds text.
 func (w *world) says(name string, phase member.Phase, text string) {
 	w.t.Helper()
-	st := w.named(name).agent().board.read()
+	st := w.named(name).agent().session.Board.Read()
 	if st.Phase != phase || !strings.Contains(st.Waiting, text) {
 		w.t.Errorf("%s: phase %s waits for %q, problem %q; expected phase %s and %q", name, st.Phase, st.Waiting, st.Problem, phase, text)
 	}
@@ -33,12 +29,12 @@ func TestPreparationLeavesTheRollCallAlone(t *testing.T) {
 		w.boot("cp1")
 		pass(500 * time.Millisecond)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
-		if st := w.named("cp1").agent().board.read(); !strings.Contains(st.Problem, "swap is on") {
+		if st := w.named("cp1").agent().session.Board.Read(); !strings.Contains(st.Problem, "swap is on") {
 			t.Errorf("problem %q, expected the one of host preparation", st.Problem)
 		}
 		pass(time.Minute)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
-		if st := w.named("cp1").agent().board.read(); st.Problem != "" {
+		if st := w.named("cp1").agent().session.Board.Read(); st.Problem != "" {
 			t.Errorf("problem %q after host preparation went well", st.Problem)
 		}
 	})
@@ -51,11 +47,11 @@ func TestIdentityAndPortsAreTriedAgain(t *testing.T) {
 		cp1.settleFails, cp1.connectFails = 2, 2
 		w.boot("cp1")
 		pass(100 * time.Millisecond)
-		if st := cp1.agent().board.read(); st.Phase != member.Identity || !strings.Contains(st.Problem, "the disk says no") {
+		if st := cp1.agent().session.Board.Read(); st.Phase != member.Identity || !strings.Contains(st.Problem, "the disk says no") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
 		pass(600 * time.Millisecond)
-		if st := cp1.agent().board.read(); st.Phase != member.RollCall || !strings.Contains(st.Problem, "not on this server yet") {
+		if st := cp1.agent().session.Board.Read(); st.Phase != member.RollCall || !strings.Contains(st.Problem, "not on this server yet") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
 		w.formed(time.Minute, "cp1")
@@ -109,8 +105,8 @@ func TestMissingIsInStatus(t *testing.T) {
 		w.formed(time.Hour, here...)
 		for _, name := range here {
 			list := w.named(name).server().Servers(t.Context())
-			want := "1 of 5 expected servers never answered, or were removed; the cluster was formed without them, they join when they are powered on; " +
-				"of the addresses in spec.discovery nobody is at " + w.named("w2").address.String()
+			want := "1 of 5 expected servers never responded or were removed; the cluster was formed without them, and they will join when they are powered on; " +
+				"no server was found at these addresses in spec.discovery: " + w.named("w2").address.String()
 			if last := list[len(list)-1]; len(list) != 5 || last.Name != "" || last.Problem != want {
 				t.Errorf("status on %s lists %d servers, the last %+v", name, len(list), last)
 			}
@@ -125,40 +121,12 @@ func TestMissingIsInStatus(t *testing.T) {
 	})
 }
 
-// The journal has one line for each decision, and one when enough votes are here.
-func TestDecreeIsInTheJournal(t *testing.T) {
-	var out strings.Builder
-	a := New(Machine{Log: slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{
-		ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
-			if a.Key == slog.TimeKey {
-				return slog.Attr{}
-			}
-			return a
-		}})), Now: time.Now})
-	cp1 := election.Leader{Name: "cp1"}
-	for _, d := range []election.Decree{
-		{Phase: election.PhaseForming, Votes: 1}, {Phase: election.PhaseForming, Votes: 3}, {Phase: election.PhaseForming, Votes: 4},
-		{Phase: election.PhaseLeader, Votes: 4, Leader: cp1}, {Phase: election.PhaseGo, Votes: 4, Leader: cp1}, {Phase: election.PhaseGo, Votes: 3, Leader: cp1},
-	} {
-		d.Quorum, d.Expect = 4, 5
-		a.voter.logDecree(d)
-	}
-	want := `level=INFO msg=decree phase=forming epoch=0 leader="" votes=1 quorum=4 expect=5
-level=INFO msg=decree phase=forming epoch=0 leader="" votes=4 quorum=4 expect=5
-level=INFO msg=decree phase=leader epoch=0 leader=cp1 votes=4 quorum=4 expect=5
-level=INFO msg=decree phase=go epoch=0 leader=cp1 votes=4 quorum=4 expect=5
-`
-	if diff := cmp.Diff(want, out.String()); diff != "" {
-		t.Error(diff)
-	}
-}
-
 // What is odd about a server's beginning is in its status, beside what it waits
 // for, until it is ready.
 func TestOriginIsInStatus(t *testing.T) {
 	inWorld(t, 2, 0, func(t *testing.T, w *world) {
 		cp1 := w.named("cp1")
-		cp1.origin = "the state on this disk was made on hardware a, this is b: a cloned or moved disk"
+		cp1.origin = "the state on this disk was created on hardware a, but this server has hardware ID b: the disk was cloned or moved"
 		cp1.prepareFails = 5
 		w.boot("cp1")
 		pass(2 * time.Second)
@@ -181,11 +149,11 @@ func TestTracesAreInStatus(t *testing.T) {
 		cp1.traces = "/var/lib/etcd/member, /etc/kubernetes/kubelet.conf"
 		w.boot("cp1", "cp2")
 		pass(10 * time.Second)
-		w.says("cp1", member.RollCall, "there is no decree on this disk, but /var/lib/etcd/member, /etc/kubernetes/kubelet.conf: this server does not vote; "+
-			"to use it in this cluster, reinstall it")
+		w.says("cp1", member.RollCall, "no decree found on this disk, but /var/lib/etcd/member, /etc/kubernetes/kubelet.conf: this server cannot vote; "+
+			"to use this server in this cluster, reinstall it")
 		w.boot("cp3", "w1")
 		pass(10 * time.Second)
-		if d := w.named("cp2").agent().fence.read(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
+		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
 			t.Errorf("without cp1: %+v", d)
 		}
 	})
@@ -199,7 +167,7 @@ func TestOneHardwareTwiceIsInStatus(t *testing.T) {
 		pass(time.Minute)
 		hw := w.named("cp2").state.Hardware.HW
 		for name, lives := range map[string]string{"cp1": "10.0.0.3, 10.0.0.5", "cp2": "10.0.0.5, cp2 at 10.0.0.3", "cp3": "10.0.0.3, cp3 at 10.0.0.5"} {
-			want := "two running instances have the hardware ID " + hw + " (" + lives + "): neither votes; power one off, " +
+			want := "two running instances have the hardware ID " + hw + " (" + lives + "): neither can vote; power off one, " +
 				"or set spec.identity.source to mac if the firmware gives every server the same UUID"
 			if st := w.status(name); !strings.Contains(st.Waiting+st.Problem, want) || st.Phase != member.RollCall {
 				t.Errorf("%s: phase %s waits for %q, problem %q; expected %q", name, st.Phase, st.Waiting, st.Problem, want)
@@ -223,13 +191,13 @@ func TestAnotherConfigurationIsInStatus(t *testing.T) {
 		w.named("cp3").expect = 9 // began with 3
 		w.boot("cp1", "cp2", "cp3")
 		pass(5 * time.Second)
-		for name, want := range map[string]string{"cp1": "cp2 has expect: 9, this server has 3", "cp2": "cp1 has expect: 3, this server has 9"} {
+		for name, want := range map[string]string{"cp1": "cp2 has spec.servers.expect: 9, but this server has 3", "cp2": "cp1 has spec.servers.expect: 3, but this server has 9"} {
 			if got := w.status(name).Problem; !strings.Contains(got, want) {
 				t.Errorf("%s: problem %q, expected %q", name, got, want)
 			}
 		}
 		st := w.status("cp3")
-		if began := "this server first booted with expect: 3"; !strings.Contains(st.Waiting, began) || strings.Contains(st.Problem, began) {
+		if began := "this server first booted with spec.servers.expect: 3"; !strings.Contains(st.Waiting, began) || strings.Contains(st.Problem, began) {
 			t.Errorf("cp3 waits for %q, problem %q; expected %q in the wait alone", st.Waiting, st.Problem, began)
 		}
 	})
@@ -244,7 +212,7 @@ func TestChangedNumbersAfterSealed(t *testing.T) {
 		w.boot("cp2")
 		w.formed(5*time.Minute, "cp2")
 		st := w.status("cp2")
-		if want := "the user-data's expect, quorum or electors differ from those the cluster was formed with; it is sealed, so they are ignored"; !strings.Contains(st.Problem, want) ||
+		if want := "the spec.servers settings in the user-data (expect, quorum or electors) differ from those used to form the cluster; they are ignored because the cluster is sealed"; !strings.Contains(st.Problem, want) ||
 			st.Waiting != "" || st.Role != member.ControlPlane {
 			t.Errorf("%s, waits for %q, problem %q; expected ready with %q", st.Role, st.Waiting, st.Problem, want)
 		}
@@ -260,7 +228,7 @@ func (w *world) go3() (leader string) {
 		w.boot(name)
 	}
 	pass(10 * time.Second)
-	d := w.named("cp1").agent().fence.read()
+	d := w.named("cp1").agent().session.Fence.Decree()
 	if d.Phase != election.PhaseGo {
 		w.t.Fatalf("after 10 s the phase is %s", d.Phase)
 	}
@@ -273,10 +241,10 @@ func TestWaitersMissTheLeader(t *testing.T) {
 		leader := w.go3()
 		other := map[string]string{"cp1": "cp2", "cp2": "cp1", "cp3": "cp1"}[leader]
 		w.says(other, member.Waiting, "journalctl -u kubeadm-init")
-		w.says(leader, member.Initialising, "kubeadm init to end; here, journalctl -u kubeadm-init shows how far")
+		w.says(leader, member.Initialising, "kubeadm init (see journalctl -u kubeadm-init)")
 		w.powerOff(leader)
 		pass(time.Second)
-		w.says(other, member.Waiting, leader+" was elected to create the first control plane and does not answer")
+		w.says(other, member.Waiting, leader+" was elected to create the first control plane and is not responding")
 	})
 }
 
@@ -296,8 +264,8 @@ func TestReturnedHolderWaitsForConfirmation(t *testing.T) {
 			holder.initBlocks, holder.resumed = nil, 0
 			w.boot(leader)
 			pass(time.Minute)
-			w.says(leader, member.Initialising, "it continues once 2 of 3 servers confirm the election, 1 have so far")
-			if st := holder.agent().board.read(); st.Problem != "" {
+			w.says(leader, member.Initialising, "it will continue once 2 of 3 servers confirm the election (1 so far")
+			if st := holder.agent().session.Board.Read(); st.Problem != "" {
 				t.Errorf("done %t: it starts nothing, and has the problem %q", done, st.Problem)
 			}
 			if inits, _ := w.ledger(); holder.resumed > 0 || len(inits) > 0 {
@@ -323,8 +291,8 @@ func TestClockIsBelievedAfterAMinute(t *testing.T) {
 		pass(50 * time.Second)
 		w.boot("cp2")
 		pass(20 * time.Second)
-		if d := w.named("cp1").agent().fence.read(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
-			st := w.named("cp1").agent().board.read()
+		if d := w.named("cp1").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
+			st := w.named("cp1").agent().session.Board.Read()
 			t.Errorf("70 s after cp1 was ready: %s, waits for %q", d.Phase, st.Waiting)
 		}
 	})
@@ -337,21 +305,10 @@ func TestReadyIsNotForEver(t *testing.T) {
 		w.named("cp1").notReady = true
 		w.mu.Unlock()
 		pass(time.Minute)
-		w.says("cp1", member.Waiting, "Kubernetes to call this node Ready")
+		w.says("cp1", member.Waiting, "this node to become Ready")
 		w.mu.Lock()
 		w.named("cp1").notReady = false
 		w.mu.Unlock()
 		w.formed(10*time.Second, "cp1")
 	})
-}
-
-// What a row can hold of a long sentence is in the row.
-func TestLongDetailIsCut(t *testing.T) {
-	long := strings.Repeat("ä", 2000)
-	if got := cut(long); len(got) > 1024 || !strings.HasPrefix(long, strings.TrimSuffix(got, "…")) || !utf8.ValidString(got) {
-		t.Errorf("%d bytes: %q", len(got), got)
-	}
-	if got := cut("short"); got != "short" {
-		t.Errorf("%q", got)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -18,7 +19,7 @@ import (
 // awaitLeft waits until a server says that it has left.
 func (w *world) awaitLeft(name string) {
 	w.until(5*time.Minute, name+" to have left", func() error {
-		if st := w.named(name).agent().board.read(); st.Phase != member.Left || st.Waiting != leftText {
+		if st := w.named(name).agent().session.Board.Read(); st.Phase != member.Left || st.Waiting != membership.LeftMessage {
 			return fmt.Errorf("it says %+v", st)
 		}
 		return nil
@@ -44,7 +45,7 @@ func TestLeave(t *testing.T) {
 		}}
 		told, err := s.server().Leaving(t.Context(), false, OrderLeave)
 		text := strings.Join(told, "\n")
-		if err != nil || !strings.Contains(text, "drained: 2 pods") || !strings.Contains(text, "restarts the pod default/bare") || strings.Contains(text, "2 voters are left") != plane {
+		if err != nil || !strings.Contains(text, "drained: 2 pods") || !strings.Contains(text, "pod default/bare has no controller") || strings.Contains(text, "remaining voters: 2") != plane {
 			t.Fatalf("the plan: %v\n%s", err, text)
 		}
 		if got := w.departedNow(); len(got) > 0 {
@@ -59,7 +60,15 @@ func TestLeave(t *testing.T) {
 		if _, err := s.server().Leaving(t.Context(), true, OrderLeave); err != nil {
 			t.Fatal(err)
 		}
+		repeated := func() { // the command is run again: it must not take a sentence for a remaining pod
+			t.Helper()
+			if left, err := s.server().Leaving(t.Context(), true, OrderDrain); err != nil || len(left) > 0 {
+				t.Errorf("a repeated drain leaves %q, %v", left, err)
+			}
+		}
+		repeated()
 		w.awaitLeft(name)
+		repeated()
 		want := []string{"cordon " + name, "kubeadm reset of " + name, "node " + name}
 		if plane {
 			want = slices.Insert(want, 1, "etcd of "+name)
@@ -136,8 +145,8 @@ func TestLeaveIsRefused(t *testing.T) {
 		want   string
 	}{
 		{"the only control plane", 1, nil, agent.ErrRefused, "is the only control plane"},
-		{"another of three is off", 3, []string{"cp3"}, agent.ErrRefused, "1 are healthy and 2 are needed; start first: cp3"},
-		{"the other of two is off", 2, []string{"cp2"}, agent.ErrNotReady, "no other control plane answers"},
+		{"another of three is off", 3, []string{"cp3"}, agent.ErrRefused, "1 healthy, 2 required); start cp3 first"},
+		{"the other of two is off", 2, []string{"cp2"}, agent.ErrNotReady, "no other control plane is reachable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inCluster(t, c.planes, 1, func(t *testing.T, w *world, _ []string) {
@@ -182,7 +191,7 @@ func TestCordonedStaysCordoned(t *testing.T) {
 		cordoned := func() {
 			t.Helper()
 			w.until(time.Minute, "status to say that it is cordoned", func() error {
-				if st := w.named("w1").agent().board.read(); !st.Cordoned || st.Phase != member.Ready {
+				if st := w.named("w1").agent().session.Board.Read(); !st.Cordoned || st.Phase != member.Ready {
 					return fmt.Errorf("it says %+v", st)
 				}
 				return nil
@@ -193,7 +202,7 @@ func TestCordonedStaysCordoned(t *testing.T) {
 		w.boot("w1")
 		w.formed(time.Minute, all...)
 		cordoned()
-		if w.named("cp1").agent().board.read().Cordoned {
+		if w.named("cp1").agent().session.Board.Read().Cordoned {
 			t.Error("the other is called cordoned, too")
 		}
 		if diff := cmp.Diff([]string{"cordon w1"}, w.departedNow()); diff != "" {
@@ -213,7 +222,7 @@ func TestStoppedKeepsTheDirectory(t *testing.T) {
 		var s *testServer // whoever has the first turn to join
 		w.until(5*time.Minute, "one of them to stop", func() error {
 			for _, one := range w.servers {
-				if a := one.agent(); a != nil && a.board.read().Phase == member.Stopped {
+				if a := one.agent(); a != nil && a.session.Board.Read().Phase == member.Stopped {
 					s = one
 					return nil
 				}
@@ -221,7 +230,7 @@ func TestStoppedKeepsTheDirectory(t *testing.T) {
 			return errors.New("none did")
 		})
 		time.Sleep(2 * time.Minute) // virtual
-		if !s.agent().server.answers.Load() {
+		if !s.agent().session.Directory.Available.Load() {
 			t.Error("the directory of a server that stopped does not answer")
 		}
 	})

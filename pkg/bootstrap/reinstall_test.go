@@ -1,51 +1,72 @@
 package bootstrap
 
 import (
-	"net/netip"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/member"
-	"github.com/mustermetal/muster/pkg/plan"
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mustermetal/muster/pkg/door"
 )
 
-// Each condition keeps the place alone; when all hold it is given.
-func TestReinstalledWaitsFor(t *testing.T) {
-	at := func(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, 0, n}) }
-	good := func() reinstalled {
-		return reinstalled{
-			Old: member.Member{Inst: "a1", Name: "cp2", Address: at(2)}, At: at(2), From: at(2), Silent: 10 * time.Minute,
-			Etcd: []plan.EtcdMember{{Name: "cp1", Address: at(1), Healthy: true}, {Name: "cp2", Address: at(2)}, {Name: "cp3", Address: at(3), Healthy: true}},
+// awaitProblem waits until a server says what it waits for.
+func (w *world) awaitProblem(name, text string) {
+	w.until(time.Minute, name+" to say "+text, func() error {
+		if st := w.named(name).agent().session.Board.Read(); !strings.Contains(st.Problem, text) {
+			return fmt.Errorf("it says %+v", st)
 		}
-	}
-	for _, c := range []struct {
-		name   string
-		change func(*reinstalled)
-		want   string
-	}{
-		{"all holds", func(*reinstalled) {}, ""},
-		{"by the operator", func(s *reinstalled) { s.By = cluster.ReplaceOperator }, "bootstrap replace cp2 on a control plane gives it"},
-		{"in sight", func(s *reinstalled) { s.InSight = true }, "is still visible at 10.0.0.2"},
-		{"a second too early", func(s *reinstalled) { s.Silent -= time.Second }, "has not been visible for 10m0s, now 9m59s; to do it now: bootstrap replace cp2"},
-		{"a shorter time", func(s *reinstalled) { s.Silent, s.After = 2*time.Minute, 2*time.Minute }, ""},
-		{"a longer time", func(s *reinstalled) { s.After = time.Hour }, "for 1h0m0s, now 10m0s"},
-		{"says another address", func(s *reinstalled) { s.At = at(9) }, "now it is 10.0.0.9 and calls come from 10.0.0.2"},
-		{"calls from another address", func(s *reinstalled) { s.From = at(9) }, "calls come from 10.0.0.9"},
-		{"its etcd answers", func(s *reinstalled) { s.Etcd[1].Healthy = true }, "etcd of the previous instance still answers"},
-		{"another etcd is ill", func(s *reinstalled) { s.Etcd[2].Healthy = false }, "not yet: cp3"},
-		{"another is a learner", func(s *reinstalled) { s.Etcd[2].Learner = true }, "not yet: cp3"},
-		{"one has not started", func(s *reinstalled) { s.Etcd = append(s.Etcd, plan.EtcdMember{Address: at(4), Learner: true}) }, "not yet: 10.0.0.4"},
-		{"its own had not started", func(s *reinstalled) { s.Etcd[1].Name, s.Etcd[1].Learner = "", true }, ""},
-		{"a worker", func(s *reinstalled) { s.Etcd = s.Etcd[:1] }, ""},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			s := good()
-			c.change(&s)
-			if got := s.waitsFor(); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
-				t.Errorf("%q, expected %q", got, c.want)
-			}
-		})
-	}
+		return nil
+	})
+}
+
+// A server that was installed anew has its former place after ten minutes without
+// anybody's order, not earlier: the first control plane, another, a worker.
+func TestReplacesItself(t *testing.T) {
+	everyKind(t, func(t *testing.T, w *world, all []string, name string) {
+		w.powerOff(name)
+		off := time.Now()
+		w.reborn(name)
+		w.boot(name)
+		w.awaitProblem(name, "will be replaced automatically once it has been unreachable")
+		time.Sleep(door.ReplaceAfter - time.Since(off) - 10*time.Second) // virtual
+		if got := w.departedNow(); len(got) > 0 {
+			t.Fatalf("%q left before its time", got)
+		}
+		w.formed(3*time.Minute, all...)
+		took := time.Since(off)
+		if took < door.ReplaceAfter || took > door.ReplaceAfter+time.Minute {
+			t.Errorf("it is back after %s, expected soon after %s", took, door.ReplaceAfter)
+		}
+		want := []string{"node " + name}
+		if name[0] == 'c' {
+			want = []string{"etcd of " + name, "node " + name}
+		}
+		if diff := cmp.Diff(want, w.departedNow()); diff != "" {
+			t.Errorf("what left (-want +got)\n%s", diff)
+		}
+		if planes, workers := w.roles(); planes != 3 || workers != 1 || w.holder != "" {
+			t.Errorf("%d control planes and %d workers, expected 3 and 1; the turn to join is with %q", planes, workers, w.holder)
+		}
+	})
+}
+
+// While another member of etcd is off it waits and says for whom, and while the
+// operator decides, for him.
+func TestReplacesItselfLater(t *testing.T) {
+	inCluster(t, 5, 0, func(t *testing.T, w *world, all []string) {
+		w.powerOff("cp2")
+		w.powerOff("cp3")
+		w.reborn("cp2")
+		w.boot("cp2")
+		time.Sleep(door.ReplaceAfter) // virtual
+		w.awaitProblem("cp2", "all other etcd members are healthy; waiting for cp3")
+		time.Sleep(10 * time.Minute) // virtual
+		if got := w.departedNow(); len(got) > 0 {
+			t.Fatalf("%q left while cp3 is off", got)
+		}
+		w.boot("cp3")
+		w.formed(2*time.Minute, all...)
+	})
 }

@@ -1,8 +1,3 @@
-// Package bootstrap is the flow: how a server becomes a member of its cluster
-// and stays one. Run reads top to bottom in the order of the boot. The flow
-// knows the outside only through the small interfaces in seams.go.
-//
-// Floor 2, for muster's own programs.
 package bootstrap
 
 import (
@@ -12,123 +7,121 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Run brings this server into its cluster and keeps it there until ctx ends. It
-// may be run again at any time: each step looks first and changes only what
-// differs. serveLocal answers on the local socket, from the first moment on, so
-// that status can tell whatever goes wrong.
+// Run joins this server to its cluster and maintains it until ctx is done. It is safe to run again at any
+// time, because every step is idempotent. serveLocal serves the local socket from the start, so that
+// status can report any failure.
 func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Server) error) error {
 	work, ctx := errgroup.WithContext(ctx)
 	work.Go(func() error { return serveLocal(ctx, a.server) })
 	work.Go(func() error { return a.Outward.Run(ctx) })
-	work.Go(func() error { return a.server.lookout.watch(ctx) })
+	work.Go(func() error { return a.status.Monitor.Run(ctx) })
 	work.Go(func() error {
 		err := a.boot(ctx, work)
-		var stop permanentError
-		if errors.As(err, &stop) && ctx.Err() == nil {
-			// Keep serving: a person must be able to ask why.
-			a.board.stop(stop.error)
+		if cause := session.PermanentCause(err); cause != nil && ctx.Err() == nil {
+			// Keep serving status, so that an operator can see the cause.
+			a.session.Board.Stop(cause)
 			<-ctx.Done()
 			return nil
 		}
 		return err
 	})
 	err := work.Wait()
-	a.elasticIPs.announcers.Wait()
+	a.routing.ElasticIPs.Wait()
 	if err != nil && ctx.Err() == nil || err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
 	return nil
 }
 
-// boot is the steps of docs/architecture.md, in order.
+// boot runs the steps described in docs/architecture.md, in order.
 func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background := func(run func(context.Context) error) { work.Go(func() error { return run(ctx) }) }
 	if err := a.readDevice(ctx); err != nil {
 		return err
 	}
-	settled, err := a.settleSelf(ctx)
+	settled, err := a.resolveIdentity(ctx)
 	if err != nil {
 		return err
 	}
 	if settled.Buried != "" {
-		return a.stayDown(ctx, settled.Buried)
+		return a.refuseToStart(ctx, settled.Buried)
 	}
 	if a.Journal.Done(StepLeft) {
-		return a.leaving.stayOut(ctx)
+		return a.membership.Leaver.StayOut(ctx)
 	}
-	void := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
-	if err := a.startNetwork(ctx, void); err != nil {
+	superseded := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
+	if err := a.startNetwork(ctx, superseded); err != nil {
 		return err
 	}
-	background(a.network.heal)
-	background(a.network.guardPorts)
-	background(a.host.run)
+	background(a.routing.Network.Reconcile)
+	background(a.routing.Network.RunFirewall)
+	background(a.session.Preparation.Run)
 
-	a.board.enter(member.RollCall)
-	err = a.board.until(ctx, "the ports of the agents and the gossip", func(ctx context.Context) (err error) {
-		a.fabric, err = a.Connect(ctx, a.self, a.server)
+	a.session.Board.Enter(member.RollCall)
+	err = a.session.Board.WaitFor(ctx, "the agent and gossip ports to open", func(ctx context.Context) (err error) {
+		a.session.Fabric, err = a.Connect(ctx, a.session.Self, a.server)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	a.voter.start(ctx, work, settled)
-	a.connected.Store(true)
-	background(a.fabric.Run)
-	background(a.voter.watchPeers)
-	background(a.exchange.keep)
-	background(a.scaleDown.watch)
-	background(a.server.roster.keep)
-	background(a.server.lives.follow)
-	background(a.server.lookout.keepMarks)
-	if !a.joining() {
-		background(a.fitness.watch)
+	a.formation.Voter.Start(ctx, work, settled)
+	a.session.Connected.Store(true)
+	background(a.session.Fabric.Run)
+	background(a.formation.Voter.WatchPeers)
+	background(a.rollout.Agent.Run)
+	background(a.membership.ScaleDown.Run)
+	background(a.recovery.Roster.Run)
+	background(a.recovery.Controller.Run)
+	background(a.status.Monitor.RecordTimeline)
+	if !a.session.Joining() {
+		background(a.formation.Fitness.Run)
 	}
 
-	decree, err := a.decide(ctx, void)
+	decree, err := a.awaitGo(ctx, superseded)
 	if err != nil {
 		return err
 	}
-	if void {
-		return Permanent(a.voidText(decree))
+	if superseded {
+		return Permanent(a.supersededNodeError(decree))
 	}
 	if err := a.Journal.Enter(decree.Epoch); err != nil {
 		return err
 	}
-	work.Go(func() error { return a.voter.watchEpoch(ctx, decree.Epoch) })
-	if err := a.node.standFirst(ctx, decree); err != nil {
+	work.Go(func() error { return a.formation.Voter.WatchEpoch(ctx, decree.Epoch) })
+	if err := a.formation.Node.ConfirmGo(ctx, decree); err != nil {
 		return err
 	}
 	return a.serveAsMember(ctx, work, decree)
 }
 
-// serveAsMember is a server's life in the cluster: it gets its role, becomes a node, and
-// leaves one day. What runs for a member goes on when another step stopped for good, and
-// ends when this server leaves.
+// serveAsMember obtains a role, runs the node, and eventually leaves the cluster. The member's background
+// tasks keep running if another step fails permanently, and stop when this server leaves.
 func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d election.Decree) error {
-	running, hindered := a.Revisions.Running()
-	a.spec.known.runs(running.Revision, hindered)
-	duty := a.leaving.duty(ctx)
+	running, revisionErr := a.Revisions.Running()
+	a.rollout.Spec.SetActive(running.Revision, revisionErr)
+	memberCtx := a.membership.Leaver.MemberContext(ctx)
 	if a.Journal.Done(StepControlPlane) || a.Journal.Done(StepWorker) {
-		work.Go(func() error { return a.nodeWatch.askRemoved(duty, d) })
+		work.Go(func() error { return a.status.Node.CheckRemoved(memberCtx, d) })
 	}
-	role, err := a.registration.take(duty, work, d, func(ctx context.Context) error { return a.keeper.keep(ctx, d) })
+	role, err := a.session.Registration.Register(memberCtx, work, d, func(ctx context.Context) error { return a.membership.Directory.Run(ctx, d) })
 	if err != nil {
 		return err
 	}
-	work.Go(func() error { return a.server.keyKeeper.keep(duty) })
-	if err := a.runNode(duty, work, d, role); err != nil || ctx.Err() != nil {
+	work.Go(func() error { return a.membership.Keys.Run(memberCtx) })
+	if err := a.runNode(memberCtx, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}
-	return a.leaving.leave(ctx, d, role)
+	return a.membership.Leaver.Run(ctx, d, role)
 }
 
-// runNode makes this server a node and keeps it one. It returns without an error at the end
-// of ctx, and when an operator orders this server to leave.
+// runNode creates and maintains this server's node. It returns nil when ctx is done or an operator tells
+// this server to leave.
 func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
 	if a.Journal.Done(StepLeaving) {
 		return nil
@@ -137,7 +130,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	work.Go(func() error {
 		select {
 		case <-ctx.Done():
-		case <-a.leaving.ordered:
+		case <-a.membership.Leaver.OrderedToLeave():
 		}
 		stop()
 		return nil
@@ -146,18 +139,18 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	if err == nil {
 		controlPlane := d.Mine || role == member.ControlPlane
 		if !controlPlane {
-			a.elasticIPs.announcers.Go(func() { a.announcer.keep(ctx, false) })
+			a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, false) })
 		}
-		a.elasticIPs.announcers.Go(func() { a.services.follow(ctx, controlPlane) })
-		work.Go(func() error { return a.spec.follow(ctx, d, role) })
-		work.Go(func() error { return a.certificates.keep(ctx, d, role) })
-		work.Go(func() error { return a.upkeeper.keep(ctx) })
+		a.routing.ElasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
+		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.Certificates.Run(ctx, d, role) })
+		work.Go(func() error { return a.upkeep.Scheduler.Run(ctx) })
 		if controlPlane {
-			work.Go(func() error { return a.server.turns.tidy(ctx) })
+			work.Go(func() error { return a.turns.Service.Tidy(ctx) })
 		}
-		work.Go(func() error { return a.server.snapshotKeeper.keep(ctx) })
-		work.Go(func() error { return a.nodeWatch.mark(ctx, role) })
-		err = a.nodeWatch.stay(ctx)
+		work.Go(func() error { return a.upkeep.Snapshots.Run(ctx) })
+		work.Go(func() error { return a.status.Node.ApplyLabels(ctx, role) })
+		err = a.status.Node.Run(ctx)
 	}
 	if a.Journal.Done(StepLeaving) {
 		return nil
@@ -165,50 +158,50 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	return err
 }
 
-// becomeNode returns when this server has made the cluster, or joined it.
+// becomeNode blocks until this server has initialised or joined the cluster.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if _, restores := a.server.rebuilder.pending(); d.Phase == election.PhaseSealed && !hasNode(a.Kubernetes) && !restores {
-		// An exchange of the agent needs its unit, which preparation installs.
-		if err := a.host.await(ctx); err != nil {
+	if _, restores := a.recovery.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
+		// An agent upgrade needs its systemd unit, which host preparation installs.
+		if err := a.session.Preparation.Await(ctx); err != nil {
 			return err
 		}
-		if err := a.spec.catchUp(ctx, d); err != nil {
+		if err := a.rollout.Follower.CatchUp(ctx, d); err != nil {
 			return err
 		}
 	}
 	if !d.Mine && role != member.ControlPlane {
-		return a.node.joinWorker(ctx, d)
+		return a.formation.Node.JoinWorker(ctx, d)
 	}
-	if err := a.spec.widen(ctx, d); err != nil {
+	if err := a.rollout.Follower.FetchFullSpec(ctx, d); err != nil {
 		return err
 	}
-	a.elasticIPs.announcers.Go(func() { a.elasticIPs.hold(ctx) })
-	a.elasticIPs.announcers.Go(func() { a.announcer.keep(ctx, true) })
-	work.Go(func() error { return a.etcdRepair.watch(ctx, d) })
+	a.routing.ElasticIPs.Go(func() { a.routing.ElasticIPs.Run(ctx) })
+	a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
+	work.Go(func() error { return a.recovery.Repair.Run(ctx, d) })
 	var err error
 	if d.Mine {
-		work.Go(func() error { return a.node.rememberSealed(ctx) })
-		err = a.node.lead(ctx, d)
-	} else if err = a.server.rebuilder.build(ctx); err == nil {
-		err = a.node.joinControlPlane(ctx, work, d)
+		work.Go(func() error { return a.formation.Node.RecordSealed(ctx) })
+		err = a.formation.Node.Init(ctx, d)
+	} else if err = a.recovery.Rebuilder.Build(ctx); err == nil {
+		err = a.formation.Node.JoinControlPlane(ctx, work, d)
 	}
 	if err == nil {
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
-		work.Go(func() error { return a.assignAddresses(ctx) })
+		work.Go(func() error { return a.routing.Assigner.Run(ctx) })
 	}
 	return err
 }
 
-// applyAddons runs beside the joins: a node is not Ready before its network is there,
-// which is an add-on.
+// applyAddons runs concurrently with joins, because a node is not Ready until the pod network add-on is
+// installed.
 func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	var was error
-	err := a.Addons.Run(ctx, a.self, first, func(list []member.AddonStatus, problem error) {
-		a.board.change(func(s *member.Status) { s.Addons = list })
+	err := a.Addons.Run(ctx, a.session.Self, first, func(list []member.AddonStatus, problem error) {
+		a.session.Board.Update(func(s *member.Status) { s.Addons = list })
 		if was != nil && problem == nil {
-			a.board.solved(was)
+			a.session.Board.ClearProblem(was)
 		} else if problem != nil {
-			a.board.problem(problem)
+			a.session.Board.SetProblem(problem)
 		}
 		was = problem
 	})
@@ -218,33 +211,32 @@ func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 	return err
 }
 
-// startNetwork lays the routes. A server that is void, or leaves, has no Elastic IP: first
-// the route goes, then the address.
-func (a *Agent) startNetwork(ctx context.Context, void bool) error {
+// startNetwork installs the routes. A server that was superseded or is leaving must not hold an Elastic
+// IP: the route is withdrawn first, then the address is removed.
+func (a *Agent) startNetwork(ctx context.Context, superseded bool) error {
 	leaving := a.Journal.Done(StepLeaving)
 	if leaving {
-		if err := a.board.until(ctx, "the Elastic IPs to be withdrawn", a.elasticIPs.yield); err != nil {
+		if err := a.session.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", a.routing.ElasticIPs.Withdraw); err != nil {
 			return err
 		}
 	}
-	if void {
-		if err := a.standDown(ctx); err != nil {
+	if superseded {
+		if err := a.stopNodeUnits(ctx); err != nil {
 			return err
 		}
 	}
-	return a.network.layRoutes(ctx, void || leaving)
+	return a.routing.Network.AddRoutes(ctx, superseded || leaving)
 }
 
-// decide returns when GO is decided, whoever holds it. A joining
-// server waits until the cluster that it pins is sealed, unless its node is void
-// and stays down.
-func (a *Agent) decide(ctx context.Context, void bool) (election.Decree, error) {
-	return a.awaitDecree(ctx, func(d election.Decree) bool {
-		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (void || !a.joining()) {
+// awaitGo blocks until GO is decided for any server. A joining server waits until the cluster that it pins
+// is sealed, unless its node was superseded and will not start.
+func (a *Agent) awaitGo(ctx context.Context, superseded bool) (election.Decree, error) {
+	return a.session.AwaitDecree(ctx, func(d election.Decree) bool {
+		if d.Phase == election.PhaseSealed || d.Phase == election.PhaseGo && (superseded || !a.session.Joining()) {
 			return true
 		}
-		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.joining() && a.board.read().Phase == member.RollCall {
-			a.board.enter(member.Deciding)
+		if d.Votes >= d.Quorum && d.Quorum > 0 && !a.session.Joining() && a.session.Board.Read().Phase == member.RollCall {
+			a.session.Board.Enter(member.Deciding)
 		}
 		return false
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
@@ -155,7 +156,7 @@ func newGrowing(t *testing.T) *world {
 func newFormed(t *testing.T) *world {
 	t.Helper()
 	w := newWorld(t, 1, 0)
-	c, err := parseSpec("growing", growing)
+	c, err := rollout.ParseSpec("growing", growing)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,11 +180,11 @@ func (w *world) apply(name string, yes bool, expected *uint64, changes ...string
 		}
 		text = changed
 	}
-	c, err := parseSpec("changed", text)
+	c, err := rollout.ParseSpec("changed", text)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	s, err := specOf(0, c)
+	s, err := rollout.SpecOf(0, c)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -233,7 +234,7 @@ func TestGrow(t *testing.T) {
 			t.Errorf("the agent of cp1 began %d times, expected again for the new revision", starts)
 		}
 		w.mu.Lock()
-		shown := w.book.configMaps[specMap].data
+		shown := w.book.configMaps[rollout.SpecConfigMap].data
 		w.mu.Unlock()
 		if shown["revision"] != "1" || !strings.Contains(shown["cluster.yaml"], "controlPlanes: 3") || len(shown) != 2 {
 			t.Errorf("in Kubernetes: %v", shown)
@@ -279,7 +280,7 @@ func TestApplyWaitsForATrial(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		pass(time.Minute)
-		if lag := w.status("cp1").Spec.Lag; cp1.starts != before || lag != "revision 1 of the spec waits for the trial of this server's new agent, minutes at most" {
+		if lag := w.status("cp1").Spec.Lag; cp1.starts != before || lag != "spec revision 1 is deferred until the new agent's trial period ends (a few minutes at most)" {
 			t.Errorf("started %d times, expected %d; says %q", cp1.starts, before, lag)
 		}
 		trial(false)
@@ -308,7 +309,7 @@ func TestApplyIsConditional(t *testing.T) {
 		if _, err := w.apply("cp1", true, revision(0), firewall...); err != nil {
 			t.Error(err)
 		}
-		if _, err := w.apply("cp1", true, revision(0), "v1.37.0", "v1.37.1"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "revision 0 of the spec was expected, the cluster has 1") {
+		if _, err := w.apply("cp1", true, revision(0), "v1.37.0", "v1.37.1"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "expected spec revision 0, but the cluster is on revision 1") {
 			t.Errorf("somebody else was faster: %v", err)
 		}
 		pass(30 * time.Second)
@@ -364,7 +365,7 @@ func TestLagIsExplained(t *testing.T) {
 		w.mu.Unlock()
 		pass(time.Minute)
 		for _, s := range w.named("cp1").server().Servers(t.Context()) {
-			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "this server cannot use revision 4 of the spec: ") {
+			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "cannot use spec revision 4 on this server: ") {
 				t.Errorf("%+v", s.Spec)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -19,7 +20,7 @@ func (w *world) settled(ready int, limit time.Duration) (waiting []string) {
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // virtual: synctest
 		waiting = nil
 		for _, s := range w.servers {
-			if s.agent() == nil || s.agent().board.read().Phase != member.Ready {
+			if s.agent() == nil || s.agent().session.Board.Read().Phase != member.Ready {
 				waiting = append(waiting, s.name)
 			}
 		}
@@ -128,13 +129,13 @@ func TestNoSurplus(t *testing.T) {
 func TestRemovalOfAnUnknownInstance(t *testing.T) {
 	m := member.Revoked{Inst: member.UnknownInst("w1"), HW: member.UnknownHW, Name: "w1"}
 	for role, want := range map[member.Role]bool{member.Worker: true, member.NoRole: true} {
-		told := strings.Join(removalTold(member.Removal{Member: m, Role: role}), "\n")
+		told := strings.Join(membership.DescribeRemoval(member.Removal{Member: m, Role: role}), "\n")
 		if got := strings.Contains(told, "its certificate remains valid"); got != want {
 			t.Errorf("role %q: %s", role, told)
 		}
 	}
 	m.HW = "1"
-	if told := removalTold(member.Removal{Member: m}); len(told) != 2 || !strings.Contains(told[0], "was already removed") {
+	if told := membership.DescribeRemoval(member.Removal{Member: m}); len(told) != 2 || !strings.Contains(told[0], "was already removed") {
 		t.Errorf("removed before: %q", told)
 	}
 }
@@ -152,14 +153,14 @@ func TestRemoveMember(t *testing.T) {
 			return strings.Join(told, "\n"), err
 		}
 		rows := func() int { cps, workers := w.roles(); return cps + workers }
-		if _, err := remove(true, victim); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), victim+" is still a voting member of etcd") || !strings.Contains(err.Error(), "etcdctl") {
+		if _, err := remove(true, victim); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), victim+" is still a voting etcd member") || !strings.Contains(err.Error(), "etcdctl") {
 			t.Errorf("its etcd votes: %v", err)
 		}
 		w.mu.Lock()
 		w.named(victim).promoted = false
 		w.mu.Unlock()
 		told, err := remove(false, victim)
-		for _, part := range []string{"a control-plane, loses", "of the directory, a voter, is removed", "kubectl delete node " + victim, "DANGER: the directory is left with 2 voters", "DANGER: its disk still has the keys", "DANGER: this instance can never come back"} {
+		for _, part := range []string{"a control-plane, will be removed from the directory", "directory replica (voter) will be removed", "kubectl delete node " + victim, "DANGER: the number of directory voters will drop to 2", "DANGER: the server's disk still contains all CA keys", "DANGER: this instance can never rejoin"} {
 			if !strings.Contains(told, part) {
 				t.Errorf("the plan lacks %q: %s", part, told)
 			}
@@ -171,7 +172,7 @@ func TestRemoveMember(t *testing.T) {
 			t.Errorf("removed: %v, %d rows", err, rows())
 		}
 		told, err = remove(true, "w1")
-		if err != nil || rows() != 2 || strings.Contains(told, "keys of all CAs") || strings.Contains(told, "voter") {
+		if err != nil || rows() != 2 || strings.Contains(told, "CA keys") || strings.Contains(told, "voter") {
 			t.Errorf("a worker: %v, %d rows, %s", err, rows(), told)
 		}
 		if _, err := remove(true, "w7"); !errors.Is(err, agent.ErrRefused) {

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -48,7 +51,7 @@ func TestNoStepTakesEtcdsQuorum(t *testing.T) {
 					t.Fatal(err)
 				}
 				c.order(w)
-				w.says(2*time.Minute, "cp1", "etcd would lose its quorum without this server: it needs 2 of its 2 voters, and 1 others are healthy")
+				w.says(2*time.Minute, "cp1", "etcd would lose quorum without this server: it needs 2 of its 2 voters (other healthy voters: 1)")
 				w.never(c.step)
 			})
 		})
@@ -57,13 +60,13 @@ func TestNoStepTakesEtcdsQuorum(t *testing.T) {
 
 // slowFetch pulls images again before the upgrade begins, as after the kubelet has removed them.
 type slowFetch struct {
-	task
+	upkeep.Task
 	prepared int
 }
 
-func (s *slowFetch) prepare(ctx context.Context, _ string) error {
+func (s *slowFetch) Prepare(ctx context.Context, _ string) error {
 	if s.prepared++; s.prepared == 2 {
-		return sleep(ctx, 20*time.Minute)
+		return session.Sleep(ctx, 20*time.Minute)
 	}
 	return nil
 }
@@ -72,17 +75,18 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.save(cluster.Upkeep{Window: []cluster.Window{{From: "00:00", To: "00:10"}}})
 		pass(time.Minute)
-		k := w.named("w1").agent().upkeeper
-		slow, turn := &slowFetch{task: k.tasks[len(k.tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		// The agent's own loop has nothing to do, and would reset the status.
-		k = &upkeeper{session: k.session, turns: noTurns{}, status: k.status, kubernetes: k.kubernetes, server: k.server, planeTurn: k.planeTurn, gate: k.gate,
-			drainer: &drainer{session: k.session, server: k.server}}
+		a := w.named("w1").agent()
+		host := a.Upkeep
+		host.Turns = noTurns{}
+		k := upkeep.New(a.session, upkeep.Deps{Host: host, Health: a.Kubernetes, Turns: a.turns}).Scheduler
+		slow, turn := &slowFetch{Task: k.Tasks[len(k.Tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		var err error
 		for claimed := false; slow.prepared < 2; claimed = slow.prepared > 0 {
 			pass(time.Second)
-			_, err = k.approach(t.Context(), slow, turn, claimed)
+			_, err = k.Approach(t.Context(), slow, turn, claimed)
 		}
-		if err == nil || !strings.Contains(err.Error(), "the window opens at 2000-01-02") {
+		if err == nil || !strings.Contains(err.Error(), "the maintenance window opens at 2000-01-02") {
 			t.Errorf("after the window closed: %v", err)
 		}
 		w.never("reboot")
@@ -119,11 +123,11 @@ func TestLedgerRemembersAServerThatDiedInItsTurn(t *testing.T) {
 		w.does(planesUpgraded + ", upgrade w1")
 		w.powerOff("w1")
 		w.save(cluster.Upkeep{MaxUnavailable: "1"}) // restarts all agents
-		w.says(15*time.Minute, "w2", "w1 had the turn, and has not answered for 1")
+		w.says(15*time.Minute, "w2", "w1 holds the upkeep turn but has been unreachable for 1")
 		w.boot("w1")
 		w.does(allUpgraded)
 		pass(4 * time.Minute)
-		if ledger, _, err := (fakeAuthority{w.named("cp1")}).ConfigMap(t.Context(), turnsMap); err != nil || len(ledger) > 0 {
+		if ledger, _, err := (fakeAuthority{w.named("cp1")}).ConfigMap(t.Context(), turns.LedgerName); err != nil || len(ledger) > 0 {
 			t.Errorf("the ledger has %v, %v", ledger, err)
 		}
 	})
@@ -152,7 +156,7 @@ func TestAgentUpgradePassesTheSameGate(t *testing.T) {
 		done(3*time.Minute, "")
 		w.turns.overlay.Delete("w4")
 		done(6*time.Minute, "w2 w3 w4")
-		if said := w.named("cp1").agent().board.read().Agent.Detail; !strings.Contains(said, "etcd would lose its quorum") {
+		if said := w.named("cp1").agent().session.Board.Read().Agent.Detail; !strings.Contains(said, "etcd would lose quorum") {
 			t.Errorf("cp1 says %q", said)
 		}
 		w.boot("cp3")
@@ -196,11 +200,11 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 	}
 	show("", "")
 	pass(rand.N(6 * time.Minute)) // its task becomes due while others take turns
-	for show(task, member.UpkeepWaiting); sleep(ctx, rand.N(5*time.Second)) == nil; {
-		all, err := w.server(name).statusServer.members(ctx)
+	for show(task, member.UpkeepWaiting); session.Sleep(ctx, rand.N(5*time.Second)) == nil; {
+		all, err := w.named(name).agent().session.MemberStatuses(ctx)
 		wait, yield := err != nil, false
 		for _, p := range all {
-			before := upkeepOrder(p, own) < 0
+			before := upkeep.Order(p, own) < 0
 			switch {
 			case p.Name == name:
 			case p.Time.IsZero(), p.Phase != member.Ready, p.Upkeep.Kubelet == "":
@@ -235,7 +239,7 @@ func TestUpkeepLeavesAScaleDownAlone(t *testing.T) {
 		w.order("v1.37.1")
 		w.says(6*time.Minute, "w1", "cordoned: true")
 		// On a worker nothing else writes this.
-		w.named("w1").agent().board.change(func(s *member.Status) { s.Spared = "it is surplus" })
-		w.says(time.Minute, "w1", "upgrade waiting: it is leaving the cluster; cordoned: true")
+		w.named("w1").agent().session.Board.Update(func(s *member.Status) { s.Spared = "this control plane is surplus" })
+		w.says(time.Minute, "w1", "upgrade waiting: this server is leaving the cluster; cordoned: true")
 	})
 }

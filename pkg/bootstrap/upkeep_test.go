@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
@@ -25,7 +26,7 @@ type keptCluster struct {
 func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
 	t.Parallel()
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
-		c, err := parseSpec("five", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", 1))
+		c, err := rollout.ParseSpec("five", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +44,7 @@ func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
 func (w *keptCluster) save(upkeep cluster.Upkeep) {
 	w.t.Helper()
 	w.file.Spec.Upkeep = upkeep
-	s, err := specOf(0, w.file)
+	s, err := rollout.SpecOf(0, w.file)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -77,7 +78,7 @@ func (w *keptCluster) does(want string) {
 func (w *keptCluster) says(after time.Duration, name, want string) {
 	w.t.Helper()
 	pass(after)
-	s := w.named(name).agent().board.read()
+	s := w.named(name).agent().session.Board.Read()
 	if got := fmt.Sprintf("%s %s: %s%s; cordoned: %t", s.Upkeep.Task, s.Upkeep.State, s.Upkeep.Detail, s.Snapshots.Problem, fakeUpkeep{w.named(name)}.get().cordoned); !strings.Contains(got, want) {
 		w.t.Fatalf("%s says %q, expected %q", name, got, want)
 	}
@@ -97,14 +98,14 @@ func TestUpgradeBeginsWhenAllIsWell(t *testing.T) {
 			w.on(name, func(u *upkept) { u.noRoom = true })
 		}
 		w.order("v1.37.1")
-		w.says(11*time.Minute, "cp1", "upgrade waiting: cp3 does not answer; power it on")
+		w.says(11*time.Minute, "cp1", "upgrade waiting: cp3 is unreachable; power it on")
 		w.boot("cp3")
-		w.says(time.Minute, "cp1", "w2 has not fetched v1.37.1 yet")
+		w.says(time.Minute, "cp1", "w2 has not downloaded v1.37.1 yet")
 		w.says(0, "w2", "upgrade fetching: no mirror has it")
 		w.on("w2", func(u *upkept) { u.noMirror = false })
-		w.says(time.Minute, "cp1", "it needs a fresh snapshot of etcd: saving etcd: the disk is full")
+		w.says(time.Minute, "cp1", "a recent etcd snapshot is required: saving an etcd snapshot: the disk is full")
 		w.on("cp1", func(u *upkept) { u.noRoom, u.divergent = false, []string{"cp2"} })
-		w.says(time.Minute, "cp1", "the etcd of cp2 has other data")
+		w.says(time.Minute, "cp1", "the etcd data on cp2 differs")
 		w.on("cp1", func(u *upkept) { u.divergent = nil })
 		w.does("save cp1, save cp1, " + allUpgraded)
 		w.says(0, "w2", "cordoned: true")
@@ -121,7 +122,7 @@ func TestUpgradeWaitsForCertificates(t *testing.T) {
 		w.mu.Unlock()
 		w.named("cp1").skew.Store(int64(time.Hour)) // which holds their renewal up
 		w.order("v1.37.1")
-		w.says(3*time.Minute, "cp1", "upgrade waiting: its certificates are renewed first")
+		w.says(3*time.Minute, "cp1", "upgrade waiting: waiting for this server's certificates to be renewed")
 		w.named("cp1").skew.Store(0)
 		w.does(allUpgraded)
 	})
@@ -154,9 +155,9 @@ func TestServersFailInAnUpgrade(t *testing.T) {
 		w.does("upgrade cp1")
 		w.on("cp2", func(u *upkept) { u.etcdLost = true })
 		w.does("upgrade cp1, rejoin cp2, upgrade cp2, upgrade cp3, upgrade w1")
-		w.says(20*time.Second, "w2", "w1 has the turn")
+		w.says(20*time.Second, "w2", "waiting for w1 (upgrade in progress)")
 		w.powerOff("w1")
-		w.says(11*time.Minute, "w2", "w1 had the turn, and has not answered for 1")
+		w.says(11*time.Minute, "w2", "w1 holds the upkeep turn but has been unreachable for 1")
 	})
 }
 
@@ -165,7 +166,7 @@ func TestUpgradeIsHeld(t *testing.T) {
 		w.on("cp2", func(u *upkept) { u.bad = "v1.37.1" })
 		w.order("v1.37.1")
 		w.says(5*time.Minute, "cp2", "rolled-back: the kubelet ends")
-		w.says(0, "cp3", "cp2 rolled an upgrade back")
+		w.says(0, "cp3", "cp2 rolled back an upgrade")
 		w.order("v1.37.0")
 		w.does("upgrade cp1, upgrade cp2, upgrade cp1")
 		w.says(2*time.Minute, "cp2", atRest)
@@ -188,7 +189,7 @@ func TestDrainOutlastsTheWindow(t *testing.T) {
 		w.says(45*time.Second, "w1", "skipped after 10m0s; cordoned: false")
 		w.boot("w2")
 		w.says(time.Minute, "w1", "cordoned: true")
-		w.says(3*time.Minute, "w1", "the window opens at 2000-01-02 00:00 UTC; cordoned: false")
+		w.says(3*time.Minute, "w1", "the maintenance window opens at 2000-01-02 00:00 UTC; cordoned: false")
 		w.does(planesUpgraded)
 	})
 }
@@ -224,7 +225,7 @@ func TestAgentBeforeJoin(t *testing.T) {
 		w.named("w1").joinCA = w.named("cp1").caHash()
 		w.boot("w1")
 		w.formed(3*time.Minute, "w1")
-		if a := w.named("w1").agent().board.read().Agent; a.SHA256 != "new" {
+		if a := w.named("w1").agent().session.Board.Read().Agent; a.SHA256 != "new" {
 			t.Errorf("it joined with %+v", a)
 		}
 	})
@@ -238,7 +239,7 @@ func TestReboots(t *testing.T) {
 		w.says(time.Minute, "cp2", atRest)
 		w.save(cluster.Upkeep{Reboots: cluster.RebootsRequired, Window: []cluster.Window{{From: "00:05", To: "01:00"}}})
 		w.does("reboot cp2")
-		w.says(0, "cp2", "it reboots, because of a kernel; cordoned: true")
+		w.says(0, "cp2", "rebooting because of a kernel; cordoned: true")
 		w.powerOff("cp2")
 		w.boot("cp2")
 		w.does("reboot cp2, reboot w1")
@@ -275,7 +276,7 @@ func TestSnapshots(t *testing.T) {
 		w.powerOff("cp2")
 		w.powerOff("w2")
 		w.does(second + ", save cp3, copy cp1")
-		w.says(time.Second, "cp3", "lacks 1 of its copies, which are sent later: w1: the disk is full")
+		w.says(time.Second, "cp3", "is missing 1 of its copies (will retry): w1: the disk is full")
 		w.boot("w2")
 		w.says(time.Minute, "cp3", atRest)
 		all, silent := w.server("w1").ListSnapshots(t.Context())
@@ -301,7 +302,7 @@ func TestEtcdJoinsAnew(t *testing.T) {
 
 func TestWorkersGetNoKeyForS3(t *testing.T) {
 	whole := member.Spec{Text: growing + "  upkeep: {snapshots: {recipients: [age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p], s3: {endpoint: 'https://s3.example.net', bucket: b12, accessKeyID: a, secretAccessKey: sesame}}}\n"}
-	if less, _, err := narrow(whole); err != nil || strings.Contains(less.Text, "sesame") {
+	if less, _, err := rollout.RedactForWorker(whole); err != nil || strings.Contains(less.Text, "sesame") {
 		t.Errorf("%v\n%s", err, less.Text)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -96,12 +97,12 @@ func (f fakeUpkeep) Begin(_ context.Context, to string) error {
 	return f.do("upgrade", func(u *upkept) { u.last = plan.UpgradeState{To: to, Stage: plan.UpgradeKubeadm} })
 }
 func (f fakeUpkeep) GoOn(ctx context.Context, _ plan.Node) error {
-	if err := sleep(ctx, time.Minute); err != nil {
+	if err := session.Sleep(ctx, time.Minute); err != nil {
 		return err
 	}
 	lost := false
 	if f.do("", func(*upkept) { lost = f.s.world.named("cp2").upkept.etcdLost }); lost {
-		return errors.New("the etcd of cp2 does not vote")
+		return errors.New("the etcd member on cp2 is unhealthy or not a voting member")
 	}
 	if u := f.get(); u.bad == u.last.To {
 		return f.do("", func(u *upkept) { u.last.Stage, u.last.Why = plan.UpgradeReturned, "the kubelet ends" })

@@ -13,42 +13,43 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Addon is a set of Kubernetes manifests that a control plane applies, server-side,
-// once the API server answers and all add-ons before it in the list are applied.
-// Exactly one of file, url and inline is set.
+// Addon is a set of Kubernetes manifests. A control plane applies it with server-side apply once
+// the API server is available and all preceding add-ons have been applied. Exactly one of `file`,
+// `url` and `inline` must be set.
 type Addon struct {
-	// Name is a DNS label, unique in the list.
+	// Name is the name of the add-on. Must be a DNS label and unique in the list.
 	Name string `yaml:"name" required:"true" example:"cni"`
-	// File is a path. A relative one is read beside the cluster file, and `userdata
-	// render` includes its content in the user-data, whose size is limited; an absolute
-	// one is read on the servers, from their image.
+	// File is the path of a manifest file. A relative path is resolved against the cluster file's
+	// directory, and `userdata render` embeds the content in the user-data, which has a size
+	// limit. An absolute path is read from the server image.
 	File string `yaml:"file,omitempty"`
-	// URL is where control planes download the manifests. Any server will do, because the
-	// sha256 is checked.
+	// URL is the URL from which the control planes download the manifests. The host does not need
+	// to be trusted, because the sha256 is verified.
 	URL string `yaml:"url,omitempty"`
-	// SHA256 is the sha256 of the file at the URL: 64 hex digits.
+	// SHA256 is the SHA-256 checksum of the file at `url`, as 64 hex digits.
 	SHA256 string `yaml:"sha256,omitempty"`
-	// Inline is the manifests themselves.
+	// Inline contains the manifests as an inline string.
 	Inline string `yaml:"inline,omitempty"`
-	// Wait lists what must be true before the next add-on is applied.
+	// Wait lists the conditions that must be met before the next add-on is applied.
 	Wait []AddonWait `yaml:"wait,omitempty"`
-	// Timeout is how long a wait, or an apply that fails, may last before it is reported
-	// as a problem; muster keeps trying. Default: 5m.
+	// Timeout is how long a wait or a failing apply can last before it is reported as a problem.
+	// muster keeps retrying after the timeout. Default: 5m.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
 }
 
-// AddonWait is one thing to wait for: a rollout, a condition, or a CRD.
+// AddonWait specifies a rollout, a status condition or a CRD to wait for.
 type AddonWait struct {
-	// Rollout is the KIND/NAME of a deployment, daemonset or statefulset whose pods
-	// must all be new and ready.
+	// Rollout is the KIND/NAME of a deployment, daemonset or statefulset whose pods must all be
+	// updated and ready.
 	Rollout string `yaml:"rollout,omitempty"`
-	// Condition must be true for the object in of, for example Available.
+	// Condition is the status condition, such as Available, that must be true for the object named
+	// in `of`.
 	Condition string `yaml:"condition,omitempty"`
-	// Of is the KIND/NAME that the condition belongs to.
+	// Of is the KIND/NAME of the object whose condition is checked.
 	Of string `yaml:"of,omitempty"`
 	// CRD is the name of a CustomResourceDefinition that must be served.
 	CRD string `yaml:"crd,omitempty"`
-	// Namespace is that of rollout or of.
+	// Namespace is the namespace of the object named in `rollout` or `of`.
 	Namespace string `yaml:"namespace,omitempty"`
 }
 
@@ -83,13 +84,13 @@ func (v *validator) addons(read func(path string) ([]byte, error)) {
 			v.addonWait(index(p+".wait", j), w)
 		}
 		if _, given := v.values[p+".timeout"]; given && a.Timeout < time.Second {
-			v.errorf(p+".timeout", "for example 5m", "%s is not a usable timeout", a.Timeout)
+			v.errorf(p+".timeout", "for example 5m", "invalid timeout %s: must be at least 1s", a.Timeout)
 		}
 	}
 	for i, name := range names {
 		for j := range i {
 			if name == names[j] && name != "" {
-				v.errorf(index(at, i)+".name", "give each add-on its own name", "%q is already the name of element %d", abbreviate(name), j)
+				v.errorf(index(at, i)+".name", "add-on names must be unique", "%q is already used by element %d", abbreviate(name), j)
 				break
 			}
 		}
@@ -106,21 +107,21 @@ func (v *validator) addonSource(p string, a Addon) {
 	}
 	switch {
 	case given > 1:
-		v.errorf(p, "keep one of file, url and inline", "an add-on takes its manifests from one place")
+		v.errorf(p, "keep one of file, url and inline", "only one manifest source may be specified")
 	case given == 0 && v.fine(p+".file", p+".url", p+".inline"):
-		v.errorf(p, "file: calico.yaml, or url: and sha256:, or inline:", "does not say where its manifests are")
+		v.errorf(p, "set file, inline, or url and sha256; for example file: calico.yaml", "no manifest source is specified")
 	case a.URL == "" && a.SHA256 != "":
-		v.errorf(p+".sha256", "add the url, or remove the sha256", "is used with a url only, and there is none")
+		v.errorf(p+".sha256", "add url, or remove sha256", "may only be set together with url")
 	case a.URL != "":
 		if u, err := url.Parse(a.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			v.errorf(p+".url", "for example https://mirror.example.net/calico.yaml", "%q is not an http or https URL", abbreviate(a.URL))
+			v.errorf(p+".url", "for example https://mirror.example.net/calico.yaml", "%q is not a valid http or https URL", abbreviate(a.URL))
 		} else if u.User != nil {
-			v.errorf(p+".url", "serve it without a password: the sha256 protects it", "contains a user name or a password, and user-data is not secret")
+			v.errorf(p+".url", "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
 		}
 		if a.SHA256 == "" {
-			v.missing(p+".sha256", "`curl -sL URL | sha256sum` prints it. Without one a mirror could run anything in the cluster")
+			v.missing(p+".sha256", "compute it with `curl -sL URL | sha256sum`; without a checksum, a mirror could run arbitrary code in the cluster")
 		} else if !isHex(a.SHA256, 64) {
-			v.errorf(p+".sha256", "`curl -sL URL | sha256sum` prints it", "%q is not a sha256: 64 lower-case hex digits", abbreviate(a.SHA256))
+			v.errorf(p+".sha256", "compute it with `curl -sL URL | sha256sum`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(a.SHA256))
 		}
 	}
 }
@@ -128,15 +129,15 @@ func (v *validator) addonSource(p string, a Addon) {
 // embed makes a file beside the cluster file part of it.
 func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error)) {
 	if read == nil {
-		v.errorf(p, "run `userdata render`, which includes it, or use an absolute path in the servers' image", "%q is a file beside the operator's cluster file, and was not included in this one", abbreviate(a.File))
+		v.errorf(p, "run `userdata render` to embed it, or use an absolute path in the server image", "%q is relative to the original cluster file and was not embedded in this copy", abbreviate(a.File))
 		return
 	}
 	data, err := read(a.File)
 	switch {
 	case err != nil:
-		v.errorf(p, "give the path relative to the cluster file", "cannot be read: %v", err)
+		v.errorf(p, "use a path relative to the cluster file", "cannot read the file: %v", err)
 	case len(data) > addonMax:
-		v.errorf(p, "use url and sha256", "%q has %d bytes, the limit is %d", a.File, len(data), addonMax)
+		v.errorf(p, "use url and sha256", "%q is %d bytes, which exceeds the limit of %d", a.File, len(data), addonMax)
 	default:
 		a.File, a.Inline = "", v.manifests(p, string(Text(data)))
 	}
@@ -146,10 +147,10 @@ func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error))
 // reader of YAML takes it.
 func (v *validator) manifests(p, text string) string {
 	if IsHidden(text) {
-		v.warnf(p, "put the manifests back before you render", "is a placeholder for manifests that were hidden when this cluster file was printed")
+		v.warnf(p, "restore the manifests before rendering", "is a placeholder for manifests that were redacted when this cluster file was printed")
 		return text
 	}
-	const elsewhere = "render templates first; kubectl apply --dry-run=client -f FILE shows more"
+	const elsewhere = "render templates first; for details, run kubectl apply --dry-run=client -f FILE"
 	masked, masks := mask([]byte(text))
 	dec := yaml.NewDecoder(bytes.NewReader(masked))
 	objects := 0
@@ -169,7 +170,7 @@ func (v *validator) manifests(p, text string) string {
 		}
 		if wrong := append(masks.unmask(&doc), masks.stopping()...); len(wrong) > 0 {
 			message, hint := wrong[0].wrong(false)
-			v.errorf(p, hint, "line %d of the manifests has %s", wrong[0].at.line, message)
+			v.errorf(p, hint, "line %d of the manifests: %s", wrong[0].at.line, message)
 			return text
 		}
 		if doc.Content[0].Tag == "!!null" {
@@ -181,7 +182,7 @@ func (v *validator) manifests(p, text string) string {
 			Metadata   struct{ Name string }
 		}
 		if doc.Content[0].Kind != yaml.MappingNode {
-			err = errors.New("it " + describe(doc.Content[0]))
+			err = errors.New("expected a mapping, got " + describe(doc.Content[0]))
 		} else {
 			err = doc.Decode(&o)
 		}
@@ -197,7 +198,7 @@ func (v *validator) manifests(p, text string) string {
 		objects++
 	}
 	if objects == 0 {
-		v.errorf(p, "write Kubernetes objects, separated by `---`", "holds no object")
+		v.errorf(p, "add Kubernetes objects, separated by `---`", "contains no objects")
 	}
 	return masks.uncommented(masked)
 }
@@ -211,17 +212,17 @@ func (v *validator) addonWait(p string, w AddonWait) {
 	}
 	switch {
 	case given != 1:
-		v.errorf(p, "{rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME}", "has %d conditions, expected one", given)
+		v.errorf(p, "use {rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME}", "has %d conditions, expected exactly one", given)
 	case w.Rollout != "" && !rolloutRef.MatchString(w.Rollout):
-		v.errorf(p+".rollout", "for example daemonset/calico-node", "%q is not deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
+		v.errorf(p+".rollout", "for example daemonset/calico-node", "%q must have the form deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
 	case w.Of != "" && w.Condition == "":
 		v.missing(p+".condition", "for example condition: Available")
 	case w.Condition != "" && !objectRef.MatchString(w.Of):
-		v.errorf(p+".of", "for example deployment/tigera-operator", "%q is not KIND/NAME", abbreviate(w.Of))
+		v.errorf(p+".of", "for example deployment/tigera-operator", "%q must have the form KIND/NAME", abbreviate(w.Of))
 	case w.CRD != "" && !crdName.MatchString(w.CRD):
-		v.errorf(p+".crd", "for example ippools.crd.projectcalico.org", "%q is not the name of a CRD", abbreviate(w.CRD))
+		v.errorf(p+".crd", "for example ippools.crd.projectcalico.org", "%q is not a valid CRD name", abbreviate(w.CRD))
 	case w.CRD != "" && w.Namespace != "":
-		v.errorf(p+".namespace", "remove it", "a CRD has no namespace")
+		v.errorf(p+".namespace", "remove it", "CRDs are not namespaced")
 	}
 	v.name(p+".namespace", w.Namespace)
 }

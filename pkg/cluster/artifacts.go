@@ -9,45 +9,44 @@ import (
 	"strings"
 )
 
-// Artifacts says what `userdata lock` pins, and where servers download it. With a lock
-// file beside the cluster file, servers install whatever their image lacks; without
-// one, everything must be in the image.
+// Artifacts configures what `userdata lock` pins and where servers download it from. If a lock
+// file exists next to the cluster file, servers install any artifacts that are missing from
+// their image. Otherwise, the image must contain all of them.
 type Artifacts struct {
-	// Mirrors are base URLs (http, https, or file for a disk in the server), tried in
-	// order; the word publishers stands for each project's own site. Below a base URL,
-	// files have the publisher's host and path, as `userdata lock --list` prints them and
-	// `wget -x` saves them. Default: publishers.
+	// Mirrors are base URLs (http, https, or file for a local disk), tried in order. The value
+	// `publishers` refers to each project's upstream site. Under a base URL, files are stored by
+	// upstream host and path, as printed by `userdata lock --list` and saved by `wget -x`. Default:
+	// publishers.
 	Mirrors []string `yaml:"mirrors,omitempty"`
-	// Architectures of the servers: amd64, arm64. Default: both.
+	// Architectures lists the CPU architectures of the servers: amd64, arm64. Default: both.
 	Architectures []string         `yaml:"architectures,omitempty"`
 	Versions      ArtifactVersions `yaml:"versions,omitempty"`
-	// Images are archives of container images, imported into containerd before kubeadm
-	// needs them, for sites without a registry.
+	// Images are container image archives for sites without a registry. They are imported into
+	// containerd before kubeadm needs them.
 	Images []ImageArchive `yaml:"images,omitempty"`
 }
 
-// ArtifactVersions are the releases of everything but Kubernetes, whose version is
-// kubernetes.version. By default they are those that this release of muster was built
-// for.
+// ArtifactVersions sets the versions of components other than Kubernetes. For Kubernetes, set
+// kubernetes.version. The defaults are the versions that this muster release was built for.
 type ArtifactVersions struct {
-	// Agent is a release of muster. Without it the agent comes from agent.urls or from the
-	// image.
+	// Agent is the muster release to install. If unset, the agent comes from agent.urls or from
+	// the server image.
 	Agent string `yaml:"agent,omitempty"`
-	// Containerd is a release, v2.2.0 or later. Default: v2.3.4.
+	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.3.4.
 	Containerd string `yaml:"containerd,omitempty"`
-	// Runc is a release. Default: v1.4.3.
+	// Runc is the runc version. Default: v1.4.3.
 	Runc string `yaml:"runc,omitempty"`
-	// CNIPlugins is a release of containernetworking/plugins. Default: v1.9.1.
+	// CNIPlugins is the containernetworking/plugins version. Default: v1.9.1.
 	CNIPlugins string `yaml:"cniPlugins,omitempty"`
-	// Crictl is a release of cri-tools. Default: v1.36.0.
+	// Crictl is the cri-tools version. Default: v1.36.0.
 	Crictl string `yaml:"crictl,omitempty"`
 }
 
-// ImageArchive is a file as `docker save` or `ctr images export` makes it.
+// ImageArchive is an archive created by `docker save` or `ctr images export`.
 type ImageArchive struct {
-	// Name identifies the archive: lower-case letters, digits and hyphens.
+	// Name is the name of the archive. Must consist of lower-case letters, digits and hyphens.
 	Name string `yaml:"name" required:"true" example:"control-plane"`
-	// URLs are tried in order, with ARCH replaced by amd64 or arm64.
+	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64.
 	URLs []string `yaml:"urls" required:"true" example:"[http://10.0.0.5/images-ARCH.tar]"`
 }
 
@@ -65,20 +64,20 @@ func (v *validator) artifacts() {
 	a := v.Spec.Artifacts
 	for i, m := range a.Mirrors {
 		if m != Publishers {
-			v.artifactURL(index(at+".mirrors", i), m, "write publishers, or a base URL such as http://10.0.0.5/mirror")
+			v.artifactURL(index(at+".mirrors", i), m, `use "publishers" for the upstream URLs, or a base URL such as http://10.0.0.5/mirror`)
 		}
 	}
 	v.distinct(at+".mirrors", a.Mirrors)
 	for i, arch := range a.Architectures {
 		if !slices.Contains(architectures, arch) {
-			v.errorf(index(at+".architectures", i), "allowed: amd64, arm64", "%q is not an architecture that the agent is built for", abbreviate(arch))
+			v.errorf(index(at+".architectures", i), "allowed: amd64, arm64", "unsupported architecture %q", abbreviate(arch))
 		}
 	}
 	v.distinct(at+".architectures", a.Architectures)
 	n := a.Versions
 	for key, version := range map[string]string{"agent": n.Agent, "containerd": n.Containerd, "runc": n.Runc, "cniPlugins": n.CNIPlugins, "crictl": n.Crictl} {
 		if version != "" && !releaseWord.MatchString(version) {
-			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a release", abbreviate(version))
+			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a valid version", abbreviate(version))
 		}
 	}
 	var names []string
@@ -86,13 +85,13 @@ func (v *validator) artifacts() {
 		p := index(at+".images", i)
 		v.name(p+".name", image.Name)
 		if slices.Contains(names, image.Name) && image.Name != "" {
-			v.errorf(p+".name", "give each archive its own name", "two archives are called %q", image.Name)
+			v.errorf(p+".name", "archive names must be unique", "duplicate archive name %q", image.Name)
 		}
 		names = append(names, image.Name)
 		for j, u := range image.URLs {
 			v.artifactURL(index(p+".urls", j), u, "for example http://10.0.0.5/images-ARCH.tar")
 			if path.Base(u) != path.Base(image.URLs[0]) {
-				v.errorf(index(p+".urls", j), "give the file the name "+path.Base(image.URLs[0])+" there", "names a different file than the first URL")
+				v.errorf(index(p+".urls", j), "rename the file to "+path.Base(image.URLs[0]), "must have the same file name as the first URL")
 			}
 		}
 	}
@@ -103,9 +102,9 @@ func (v *validator) artifactURL(path, text, hint string) {
 	u, err := url.Parse(text)
 	switch {
 	case err == nil && u.User != nil:
-		v.errorf(path, "serve it without a password: the sha256 protects it", "contains a user name or a password, and user-data is not secret")
+		v.errorf(path, "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
 	case err != nil || !agentURL.MatchString(text) || u.RawQuery != "" || u.Fragment != "" || !slices.Contains([]string{"http", "https", "file"}, u.Scheme) || (u.Host == "") != (u.Scheme == "file"):
-		v.errorf(path, hint, "%q is not an http, https or file URL", abbreviate(text))
+		v.errorf(path, hint, "%q is not a valid http, https or file URL", abbreviate(text))
 	}
 }
 

@@ -2,19 +2,22 @@ package cluster
 
 import "encoding/base64"
 
-// Enrol says who may join once the cluster has formed (docs/joining.md).
+// Enrol configures the join policy, which controls who can join after the cluster has formed
+// (see docs/joining.md).
 type Enrol struct {
-	// By is secret, the default: whoever has the user-data and reaches the private network.
-	// With known a server needs one of these: known hardware, an invitation, an approval, or,
-	// in the first 24 hours, a founding place that is still free.
+	// By selects the join policy. If set to `secret` (open), any server that has the user-data and
+	// access to the private network can join. If set to `known` (closed), a server must be listed
+	// in `hardware`, have an invitation or be approved. During the first 24 hours, a server can also
+	// join in place of a missing founding server. Default: secret.
 	By string `yaml:"by,omitempty" allowed:"secret known"`
-	// Hardware lists servers that may join without a person. An endorsement key, as `bootstrap
-	// tpm` prints it, must be proved by its TPM. A hardware ID (32 hex digits) proves nothing:
-	// it admits the first server that claims it, as a worker.
+	// Hardware lists servers that can join without operator approval. Each entry is the hash of a
+	// TPM endorsement key, as printed by `bootstrap tpm`, or a hardware ID (32 hex digits). For an
+	// endorsement key, the server's TPM must prove that it holds the key. A hardware ID cannot be
+	// verified: the first server that presents the ID is admitted, as a worker.
 	Hardware []string `yaml:"hardware,omitempty" example:"[4c4c454400513610804cb4c04f4a3132]"`
-	// Inviters are the public keys of those who may sign invitations. `userdata inviter`
-	// prints one.
-	Inviters []string `yaml:"inviters,omitempty" example:"[11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=]"`
+	// Inviters are the public keys that are allowed to sign invitations. Print a key with
+	// `userdata inviter`.
+	Inviters []string `yaml:"inviters,omitempty" example:"[XhwvM84R6wFgWn8U2RQfwKwGoPTDC/JQQ6H6rx0419U=]"`
 }
 
 // Who may join.
@@ -28,17 +31,17 @@ func (v *validator) enrol() {
 	e := v.Spec.Servers.Enrol
 	for i, h := range e.Hardware {
 		if !isHex(h, 32) && !IsCAHash(h) {
-			v.errorf(index(at+".hardware", i), "on the server, `bootstrap tpm` prints its key, and `bootstrap status -o json` its ID as hw",
+			v.errorf(index(at+".hardware", i), "on the server, run `bootstrap tpm` for the key, or see the hw field in `bootstrap status -o json` for the ID",
 				"%q is neither an endorsement key (sha256: and 64 hex digits) nor a hardware ID (32 hex digits)", abbreviate(h))
 		}
 	}
 	v.distinct(at+".hardware", e.Hardware)
 	for i, key := range e.Inviters {
 		if b, err := base64.StdEncoding.Strict().DecodeString(key); err != nil || len(b) != 32 { // not shown: it may be a secret
-			v.errorf(index(at+".inviters", i), "`userdata inviter` prints it", "is not a public key: 32 bytes in base64")
+			v.errorf(index(at+".inviters", i), "print the key with `userdata inviter`", "is not a valid public key: must be 32 bytes in base64")
 		}
 	}
 	if e.By != EnrolKnown && len(e.Hardware) > 0 && v.fine(at+".by") {
-		v.warnf(at+".hardware", "add by: known", "keeps nobody out: whoever has the user-data can join")
+		v.warnf(at+".hardware", "set spec.servers.enrol.by: known", "has no effect while the join policy is open: anyone with the user-data can join")
 	}
 }

@@ -13,44 +13,50 @@ import (
 	"filippo.io/age"
 )
 
-// Snapshots says how often etcd is saved, and where to. On each server snapshots take at
-// most a tenth of the disk that holds /var/lib/muster.
+// Snapshots configures the schedule and storage of etcd snapshots. On each server, snapshots
+// use at most 10% of the disk that holds /var/lib/muster.
 type Snapshots struct {
-	// Every is how much time lies between two snapshots, 1m to 168h. Default: 6h.
+	// Every is the interval between snapshots, from 1m to 168h. Default: 6h.
 	Every time.Duration `yaml:"every,omitempty"`
-	// Keep is how many snapshots a server keeps, 1 to 1000. Default: 28.
+	// Keep is the number of snapshots that each server retains, from 1 to 1000. Default: 28.
 	Keep int `yaml:"keep,omitempty"`
-	// Copies is how many further servers get each snapshot, 1 to 10. Default: 2.
+	// Copies is the number of additional servers that store each snapshot, from 1 to 10. Default:
+	// 2.
 	Copies int `yaml:"copies,omitempty"`
-	// Recipients are public keys, as age-keygen prints them, whose owners can open the
-	// snapshots. Without one only the control planes can.
+	// Recipients are age recipients (public keys from age-keygen) whose identities can decrypt the
+	// snapshots. If empty, only the control planes can decrypt them.
 	Recipients []string `yaml:"recipients,omitempty" example:"[age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p]"`
 	S3         S3       `yaml:"s3,omitempty"`
 }
 
-// S3 is a bucket that gets every snapshot. muster only uploads: allow its key s3:PutObject and
-// s3:AbortMultipartUpload, and let a lifecycle rule delete old objects.
+// S3 configures a bucket to which every snapshot is uploaded. muster only uploads objects:
+// grant its credentials s3:PutObject and s3:AbortMultipartUpload, and use a lifecycle rule to
+// delete old objects.
 type S3 struct {
-	// Endpoint is the URL of the service, without the bucket.
+	// Endpoint is the URL of the S3 service, without the bucket name.
 	Endpoint string `yaml:"endpoint,omitempty" example:"https://s3.eu-central-1.amazonaws.com"`
-	// Bucket must exist. Objects are named after the cluster: NAME/etcd-TIME-….tar.gz.age.
+	// Bucket is the name of an existing bucket. Object keys begin with the cluster name:
+	// NAME/etcd-TIME-….tar.gz.age.
 	Bucket string `yaml:"bucket,omitempty" example:"backups"`
-	// Region is that of the bucket. If the service names another one, muster uses that. Default: us-east-1.
+	// Region is the bucket's region. If the service reports a different region, muster uses that
+	// instead. Default: us-east-1.
 	Region string `yaml:"region,omitempty" example:"eu-central-1"`
-	// AccessKeyID names the key.
+	// AccessKeyID is the access key ID.
 	AccessKeyID string `yaml:"accessKeyID,omitempty" example:"muster-backups"`
-	// SecretAccessKey is its secret. To keep it out of user-data, use secretName instead.
+	// SecretAccessKey is the secret access key. To keep it out of the user-data, use `secretName`
+	// instead.
 	SecretAccessKey Secret `yaml:"secretAccessKey,omitempty"`
-	// SecretName is a Secret in kube-system with the keys accessKeyID and secretAccessKey, which
-	// replace those two here. It is read before each upload.
+	// SecretName is the name of a Secret in kube-system with the keys accessKeyID and
+	// secretAccessKey, used instead of the fields with those names. The Secret is read before each
+	// upload.
 	SecretName string `yaml:"secretName,omitempty" example:"muster-s3"`
-	// Prefix comes before the cluster's name in object keys: PREFIX/NAME/etcd-….
+	// Prefix is the prefix added before the cluster name in object keys: PREFIX/NAME/etcd-….
 	Prefix string `yaml:"prefix,omitempty" example:"clusters/production"`
-	// Addressing is where requests name the bucket: in the path (HOST/BUCKET), or in the host
-	// name (BUCKET.HOST, virtual-hosted style). Default: path.
+	// Addressing selects path-style (HOST/BUCKET) or virtual-hosted-style (BUCKET.HOST) requests.
+	// Default: path.
 	Addressing string `yaml:"addressing,omitempty" allowed:"path virtual"`
-	// CA has the PEM certificates of a private CA, which are trusted for the endpoint in addition
-	// to those of the operating system.
+	// CA contains the PEM-encoded certificates of a private CA. They are trusted for the endpoint in
+	// addition to the operating system's CAs.
 	CA string `yaml:"ca,omitempty" example:"\"-----BEGIN CERTIFICATE-----…\""`
 }
 
@@ -73,26 +79,26 @@ func (v *validator) snapshots() {
 	s := v.Spec.Upkeep.Snapshots
 	given := func(key string) bool { _, there := v.values[at+key]; return there && v.fine(at+key) }
 	if given(".every") && (s.Every < time.Minute || s.Every > 168*time.Hour) {
-		v.errorf(at+".every", "1m to 168h, the default is 6h", "%s is out of range", s.Every)
+		v.errorf(at+".every", "must be between 1m and 168h; the default is 6h", "%s is out of range", s.Every)
 	}
 	if given(".keep") && (s.Keep < 1 || s.Keep > 1000) {
-		v.errorf(at+".keep", "1 to 1000, the default is 28", "%d is out of range", s.Keep)
+		v.errorf(at+".keep", "must be between 1 and 1000; the default is 28", "%d is out of range", s.Keep)
 	}
 	if given(".copies") && (s.Copies < 1 || s.Copies > 10) {
-		v.errorf(at+".copies", "1 to 10, the default is 2", "%d is out of range", s.Copies)
+		v.errorf(at+".copies", "must be between 1 and 10; the default is 2", "%d is out of range", s.Copies)
 	}
 	for i, r := range s.Recipients {
 		if _, err := age.ParseX25519Recipient(r); err != nil { // not shown: it may be the private one
-			v.errorf(index(at+".recipients", i), "age-keygen -y FILE prints it; it begins with age1", "is not a public key of age")
+			v.errorf(index(at+".recipients", i), "print it with age-keygen -y FILE; it begins with age1", "is not a valid age recipient")
 		} else if r == exampleRecipient {
-			v.warnf(index(at+".recipients", i), "make your own with age-keygen", "is the key of the manual's example, so you could not open the snapshots")
+			v.warnf(index(at+".recipients", i), "generate your own with age-keygen", "is the example recipient from the documentation, so you would not be able to decrypt the snapshots")
 		}
 	}
 	if s.S3 == (S3{}) {
 		return
 	}
 	if len(s.Recipients) == 0 {
-		v.errorf(at+".s3", "add recipients, with a public key from age-keygen", "nobody could open these snapshots once the control planes are lost")
+		v.errorf(at+".s3", "add recipients, with a public key from age-keygen", "without recipients, these snapshots cannot be decrypted if the control planes are lost")
 	}
 	v.s3(at+".s3", s.S3)
 }
@@ -107,53 +113,53 @@ var (
 
 func (v *validator) s3(at string, s S3) {
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "is not an http or https URL without user and query")
+		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "must be an http or https URL with no credentials or query")
 	} else {
 		v.s3Endpoint(at, s, u)
 	}
 	if strings.Contains(s.Endpoint, ".amazonaws.com") && s.Region == "" {
-		v.missing(at+".region", "AWS needs that of the bucket, such as eu-central-1")
+		v.missing(at+".region", "AWS requires the bucket's region, such as eu-central-1")
 	}
 	if s.Bucket == "" {
-		v.errorf(at, "add bucket, and leave its name out of the endpoint", "names no bucket")
+		v.errorf(at, "set bucket, and omit the bucket name from the endpoint", "no bucket is specified")
 	} else if strings.Contains(s.Bucket, "/") {
-		v.errorf(at+".bucket", "write only the bucket here, and the folder as prefix", "%q is not the name of a bucket", abbreviate(s.Bucket))
+		v.errorf(at+".bucket", "specify only the bucket name, and set prefix to the folder", "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if !bucketName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "3 to 63 letters, digits, dots and hyphens", "%q is not the name of a bucket", abbreviate(s.Bucket))
+		v.errorf(at+".bucket", "use 3 to 63 letters, digits, dots and hyphens", "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if s.Addressing == S3Virtual && !lowercaseName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "use addressing: path", "%q cannot be part of a host name", s.Bucket)
+		v.errorf(at+".bucket", "use addressing: path", "%q cannot be used in a hostname", s.Bucket)
 	}
 	if s.Prefix != "" && (len(s.Prefix) > 512 || !keyPrefix.MatchString(s.Prefix)) {
-		v.errorf(at+".prefix", "letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
+		v.errorf(at+".prefix", "use letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
 	}
 	if s.CA != "" && (strings.Contains(s.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA))) {
-		v.errorf(at+".ca", "write ca: | and paste the CA's certificate below it, indented further than ca", "must be PEM certificates, without a private key")
+		v.errorf(at+".ca", "use ca: | and paste the CA certificate below it, indented further than ca", "must be PEM certificates, without a private key")
 	}
 	switch {
 	case s.SecretName == "" && (s.AccessKeyID == "" || s.SecretAccessKey == ""):
-		v.errorf(at, "use a key that may only upload", "needs secretName, or accessKeyID and secretAccessKey")
+		v.errorf(at, "use credentials that only allow uploads", "requires either secretName, or accessKeyID and secretAccessKey")
 	case s.SecretName == "":
 	case s.AccessKeyID != "" || s.SecretAccessKey != "":
-		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with a key in the cluster file")
+		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with credentials in the cluster file")
 	case len(s.SecretName) > 253 || !lowercaseName.MatchString(s.SecretName): // not shown: it may be the key itself
-		v.errorf(at+".secretName", "lowercase letters, digits, dots and hyphens; the namespace is always kube-system", "is not the name of a Secret")
+		v.errorf(at+".secretName", "use lower-case letters, digits, dots and hyphens; the namespace is always kube-system", "is not a valid Secret name")
 	}
 }
 
 // s3Endpoint only warns of a bucket in the endpoint: a host may well be named like its bucket,
 // and existing clusters keep their objects where they are.
 func (v *validator) s3Endpoint(at string, s S3, u *url.URL) {
-	const twice = "seems to contain the bucket, which muster adds again: objects would be stored below %s/"
+	const twice = "appears to contain the bucket name, which muster also appends, so objects would be stored under %s/"
 	_, err := netip.ParseAddr(u.Hostname())
 	switch inHost := strings.HasPrefix(u.Host, s.Bucket+"."); {
 	case s.Addressing == S3Virtual && err == nil:
-		v.errorf(at+".addressing", "use addressing: path", "virtual needs a host name in the endpoint, not an IP address")
+		v.errorf(at+".addressing", "use addressing: path", "virtual addressing requires a hostname in the endpoint, not an IP address")
 	case s.Addressing == S3Virtual && inHost:
-		v.warnf(at+".endpoint", "remove the bucket from it", "seems to contain the bucket, which muster adds to the host name again")
+		v.warnf(at+".endpoint", "remove the bucket name", "appears to contain the bucket name, which muster also prepends to the hostname")
 	case s.Addressing == "" && inHost:
-		v.warnf(at+".endpoint", "remove the bucket from it and set addressing: virtual; if that is the service's own name, set addressing: path", twice, s.Bucket)
+		v.warnf(at+".endpoint", "remove the bucket name and set addressing: virtual; if this is the service's actual hostname, set addressing: path", twice, s.Bucket)
 	case s.Bucket != "" && slices.Contains(strings.Split(u.Path, "/"), s.Bucket):
-		v.warnf(at+".endpoint", "remove the bucket from it; for a folder in the bucket, set prefix", twice, s.Bucket)
+		v.warnf(at+".endpoint", "remove the bucket name; for a folder in the bucket, set prefix", twice, s.Bucket)
 	}
 	if s.CA != "" && u.Scheme == "http" {
 		v.warnf(at+".ca", "use an https endpoint", "has no effect with http")

@@ -1,148 +1,40 @@
 package kubeadm
 
 import (
-	"context"
-	"crypto/rand"
-	"encoding/json"
-	"fmt"
-	"net/http"
-	"net/netip"
-	"time"
+	"io"
 
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/kubeapi"
-	"github.com/mustermetal/muster/pkg/name"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// API speaks to one API server, as far as the boot and the upkeep of nodes need.
-type API struct{ *kubeapi.API }
+// The exported names that are implemented in internal packages.
 
-// NewAPI is an anonymous client of the API server at an address, whose
-// certificate a CA of caPEM must have signed. It may ask for health only.
-func NewAPI(at netip.AddrPort, caPEM []byte) (*API, error) {
-	api, err := kubeapi.New(at, caPEM)
-	return &API{api}, err
-}
+// InitTokenTTL is the lifetime of the unused bootstrap token that kubeadm init creates.
+const InitTokenTTL = config.InitTokenTTL
 
-var (
-	nodesPath = kubeapi.At("/api/v1/nodes")
-	podsPath  = kubeapi.At("/api/v1/pods")
+type (
+	// InitInput is the input of InitConfig.
+	InitInput = config.InitInput
+	// JoinInput is the input of JoinConfig.
+	JoinInput = config.JoinInput
 )
 
-// nodePath is the path of a node.
-func nodePath(node string) kubeapi.Path {
-	n, err := name.ParseNode(node)
-	if err != nil {
-		return kubeapi.Path{}
-	}
-	return nodesPath.Object(n.String())
-}
+// InitConfig returns the configuration file for kubeadm init.
+func InitConfig(in InitInput) ([]byte, error) { return config.Init(in) }
 
-// Node is a server as Kubernetes sees it.
-type Node struct {
-	Name         string
-	Ready        bool
-	Reason       string // why it is not ready, as its kubelet says
-	InternalIP   netip.Addr
-	ControlPlane bool
-	Cordoned     bool   // takes no new pods, by somebody's order
-	Version      string // of its kubelet, as that said last
-}
+// JoinConfig returns the configuration file for kubeadm join.
+func JoinConfig(in JoinInput) ([]byte, error) { return config.Join(in) }
 
-type nodeObject struct {
-	Metadata struct {
-		Name   string            `json:"name"`
-		Labels map[string]string `json:"labels"`
-	} `json:"metadata"`
-	Spec struct {
-		Unschedulable bool `json:"unschedulable"`
-	} `json:"spec"`
-	Status struct {
-		Conditions []struct{ Type, Status, Message string } `json:"conditions"`
-		Addresses  []struct{ Type, Address string }         `json:"addresses"`
-		NodeInfo   struct {
-			KubeletVersion string `json:"kubeletVersion"`
-		} `json:"nodeInfo"`
-	} `json:"status"`
-}
+// ResetConfig returns the configuration file for kubeadm reset.
+func ResetConfig() ([]byte, error) { return config.Reset() }
 
-func (o nodeObject) node() Node {
-	n := Node{Name: o.Metadata.Name, Cordoned: o.Spec.Unschedulable, Version: o.Status.NodeInfo.KubeletVersion, Reason: "its kubelet has not reported yet"}
-	_, n.ControlPlane = o.Metadata.Labels["node-role.kubernetes.io/control-plane"]
-	for _, c := range o.Status.Conditions {
-		if c.Type == "Ready" {
-			n.Ready, n.Reason = c.Status == "True", c.Message
-		}
-	}
-	if n.Ready {
-		n.Reason = ""
-	}
-	for _, x := range o.Status.Addresses {
-		if addr, err := netip.ParseAddr(x.Address); err == nil && x.Type == "InternalIP" && !n.InternalIP.IsValid() {
-			n.InternalIP = addr
-		}
-	}
-	return n
-}
+// Patches returns the files of kubeadm's patches directory, by name. resolver is the
+// resolv.conf for the node's pods, or "" for the cluster-wide setting.
+func Patches(n plan.Node, resolver string) map[string][]byte { return config.Patches(n, resolver) }
 
-// Nodes lists the nodes in the order of their names.
-func (a *API) Nodes(ctx context.Context) ([]Node, error) {
-	objects, err := kubeapi.List[nodeObject](ctx, a.API, nodesPath)
-	if err != nil {
-		return nil, fmt.Errorf("listing the nodes: %w", err)
-	}
-	nodes := make([]Node, 0, len(objects))
-	for _, o := range objects {
-		nodes = append(nodes, o.node())
-	}
-	return nodes, nil
-}
+// Discovery returns the discovery kubeconfig for kubeadm join.
+func Discovery(server string, caPEM []byte) ([]byte, error) { return config.Discovery(server, caPEM) }
 
-// Node reads one node; a kubelet's rights suffice for its own. found is false
-// when there is none of the name.
-func (a *API) Node(ctx context.Context, name string) (n Node, found bool, err error) {
-	var o nodeObject
-	err = a.Call(ctx, "GET", nodePath(name), nil, &o)
-	if kubeapi.HasCode(err, http.StatusNotFound) {
-		return Node{}, false, nil
-	}
-	if err != nil {
-		return Node{}, false, fmt.Errorf("reading node %s: %w", name, err)
-	}
-	return o.node(), true, nil
-}
-
-// tokenSecret begins the name of a token's Secret, and its id ends it.
-const tokenSecret = "bootstrap-token-"
-
-// CreateBootstrapToken makes a token that lets its holder become one node until ttl has
-// passed. The API server removes it then.
-func (a *API) CreateBootstrapToken(ctx context.Context, node name.Node, ttl time.Duration) (cluster.Secret, error) {
-	if err := a.grantJoins(ctx); err != nil {
-		return "", err
-	}
-	token, err := NewToken(rand.Reader)
-	if err != nil {
-		return "", err
-	}
-	id, secret := token.Reveal()[:6], token.Reveal()[7:]
-	// Fields: Kubernetes documentation, "Authenticating with Bootstrap Tokens".
-	object := map[string]any{
-		"apiVersion": "v1", "kind": "Secret", "type": "bootstrap.kubernetes.io/token",
-		"metadata": objectMeta{Name: tokenSecret + id, Namespace: "kube-system", Annotations: map[string]string{annotationNode: node.String()}},
-		"stringData": map[string]string{
-			"token-id": id, "token-secret": secret, "description": "muster: one join of " + node.String(),
-			"expiration":              time.Now().Add(ttl).UTC().Format(time.RFC3339),
-			"usage-bootstrap-signing": "true", "usage-bootstrap-authentication": "true",
-			"auth-extra-groups": joinGroup,
-		},
-	}
-	body, err := json.Marshal(object)
-	if err != nil {
-		return "", fmt.Errorf("making a bootstrap token: %w", err)
-	}
-	if err := a.Call(ctx, "POST", secretsPath, body, nil); err != nil {
-		return "", fmt.Errorf("making a bootstrap token: %w", err)
-	}
-	return token, nil
-}
+// NewToken generates a bootstrap token.
+func NewToken(random io.Reader) (cluster.Secret, error) { return config.NewToken(random) }

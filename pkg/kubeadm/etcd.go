@@ -13,31 +13,24 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// etcdClientPort is where members of etcd answer clients.
-const etcdClientPort = 2379
-
-// etcdBase is where the etcd beside an API server answers, which listens at the address
-// that the API server advertises; on lo it has 127.0.0.1 or ::1, by the family of that.
-func etcdBase(apiServer netip.Addr) string {
-	return "https://" + netip.AddrPortFrom(apiServer, etcdClientPort).String()
-}
-
 // Promoted says whether the etcd of a node votes, as the etcd of this server knows.
 func (k *Kubeadm) Promoted(ctx context.Context, node string) (bool, error) {
-	g, err := k.etcdGateway()
+	g, err := k.localEtcdClient()
 	if err != nil {
 		return false, err
 	}
-	defer g.client.CloseIdleConnections()
-	return g.voter(ctx, func(m etcdMember) bool { return m.Name == node })
+	defer g.Close()
+	return g.HasVoter(ctx, func(m etcd.Member) bool { return m.Name == node })
 }
 
-// memberPatience is for one member to say who the others are.
-const memberPatience = time.Second
+// memberTimeout is for one member to say who the others are.
+const memberTimeout = time.Second
 
 // Votes says whether the etcd of this server, which joined others, votes. Until it does, it
 // is a learner, and etcd takes no second one: no other control plane can join. The others
@@ -50,21 +43,21 @@ func (k *Kubeadm) Votes(ctx context.Context) (bool, error) {
 	}
 	manifest, err := os.ReadFile(k.path(filepath.Join(layout.Manifests, "etcd.yaml")))
 	if err != nil {
-		return false, fmt.Errorf("finding the members of etcd: %w", err)
+		return false, fmt.Errorf("reading the etcd manifest: %w", err)
 	}
-	members, err := argumentOf(manifest, "initial-cluster")
+	members, err := config.FlagValue(manifest, "initial-cluster")
 	if err != nil {
 		return false, err
 	}
-	client, err := k.etcdClient()
+	client, err := k.etcdHTTPClient()
 	if err != nil {
 		return false, err
 	}
 	defer client.CloseIdleConnections()
-	errs := []error{fmt.Errorf("no other member of etcd answers; the manifest names %s", members)}
+	errs := []error{fmt.Errorf("no other etcd member is responding (the manifest lists %s)", members)}
 	for _, other := range othersIn(members, at.Addr()) {
-		one, cancel := context.WithTimeout(ctx, memberPatience)
-		votes, err := etcdGateway{client: client, base: etcdBase(other)}.voter(one, func(m etcdMember) bool { return peerAddress(m.PeerURLs) == at.Addr() })
+		one, cancel := context.WithTimeout(ctx, memberTimeout)
+		votes, err := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(other)}).HasVoter(one, func(m etcd.Member) bool { return etcd.PeerAddress(m.PeerURLs) == at.Addr() })
 		cancel()
 		if err == nil {
 			return votes, nil
@@ -80,7 +73,7 @@ func othersIn(members string, own netip.Addr) []netip.Addr {
 	var others []netip.Addr
 	for _, m := range strings.Split(members, ",") {
 		_, peer, _ := strings.Cut(m, "=")
-		if at := peerAddress([]string{peer}); at.IsValid() && at != own {
+		if at := etcd.PeerAddress([]string{peer}); at.IsValid() && at != own {
 			others = append(others, at)
 		}
 	}
@@ -90,29 +83,29 @@ func othersIn(members string, own netip.Addr) []netip.Addr {
 // etcdFull asks the etcd of this server. Nobody else says it: what cannot be written is
 // not written down either, and a node stays Ready for as long.
 func (k *Kubeadm) etcdFull(ctx context.Context) bool {
-	g, err := k.etcdGateway()
+	g, err := k.localEtcdClient()
 	if err != nil {
 		return false
 	}
-	defer g.client.CloseIdleConnections()
-	_, _, full := g.health(ctx, g.base)
+	defer g.Close()
+	_, _, full := g.Health(ctx)
 	return full
 }
 
-// etcdClient has the rights of kubeadm's own health check of etcd.
-func (k *Kubeadm) etcdClient() (*http.Client, error) {
+// etcdHTTPClient has the rights of kubeadm's own health check of etcd.
+func (k *Kubeadm) etcdHTTPClient() (*http.Client, error) {
 	dir := k.path(filepath.Join(layout.KubernetesPKI, "etcd"))
 	ca, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
 	if err != nil {
-		return nil, fmt.Errorf("reading etcd's CA: %w", err)
+		return nil, fmt.Errorf("reading the etcd CA: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(ca) {
-		return nil, errors.New("etcd's CA holds no certificate")
+		return nil, errors.New("no certificate found in the etcd CA file")
 	}
 	cert, err := tls.LoadX509KeyPair(filepath.Join(dir, "healthcheck-client.crt"), filepath.Join(dir, "healthcheck-client.key"))
 	if err != nil {
-		return nil, fmt.Errorf("reading the certificate for etcd: %w", err)
+		return nil, fmt.Errorf("reading the etcd client certificate: %w", err)
 	}
 	return &http.Client{Timeout: kubeapi.CallTimeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{cert},

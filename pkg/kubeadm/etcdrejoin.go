@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -27,8 +29,8 @@ func EtcdEmpty(root string) bool {
 
 func etcdInPlace(root string) bool {
 	manifest, _ := os.ReadFile(filepath.Join(root, etcdManifest)) // without one it names no directory
-	data, _ := argumentOf(manifest, "data-dir")
-	log, _ := argumentOf(manifest, "wal-dir")
+	data, _ := config.FlagValue(manifest, "data-dir")
+	log, _ := config.FlagValue(manifest, "wal-dir")
 	return data == layout.EtcdData && log == "" && strings.Contains(string(manifest), etcdVolume)
 }
 
@@ -40,14 +42,17 @@ func (k *Kubeadm) joinsOnly(others ...string) (changed bool, err error) {
 		return false, err
 	}
 	is := func(name string) string {
-		value, _ := argumentOf(manifest, name) // withArguments has the error
+		value, _ := config.FlagValue(manifest, name) // SetFlags has the error
 		return value
 	}
-	args := []arg{{"initial-cluster", strings.Join(append(others, is("name")+"="+is("initial-advertise-peer-urls")), ",")}, {"initial-cluster-state", "existing"}}
-	if !slices.ContainsFunc(args, func(a arg) bool { return is(a.Name) != a.Value }) {
+	args := []config.Arg{
+		{Name: "initial-cluster", Value: strings.Join(append(others, is("name")+"="+is("initial-advertise-peer-urls")), ",")},
+		{Name: "initial-cluster-state", Value: "existing"},
+	}
+	if !slices.ContainsFunc(args, func(a config.Arg) bool { return is(a.Name) != a.Value }) {
 		return false, nil
 	}
-	if manifest, err = withArguments(manifest, args); err != nil {
+	if manifest, err = config.SetFlags(manifest, args); err != nil {
 		return false, err
 	}
 	return true, k.put(etcdManifest, manifest, 0o600)
@@ -74,20 +79,20 @@ func (e EtcdData) Hold() error {
 // until it succeeds: the list of members says how far it is.
 func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) error {
 	k := e.Kubeadm
-	client, err := k.etcdClient()
+	client, err := k.etcdHTTPClient()
 	if err != nil {
 		return err
 	}
 	defer client.CloseIdleConnections()
-	g := etcdGateway{client, etcdBase(through)}
-	members, err := g.list(ctx, true)
+	g := etcd.New(etcd.Deps{HTTP: client, URL: etcd.ClientURL(through)})
+	members, err := g.List(ctx, true)
 	if err != nil {
 		return err
 	}
-	var own etcdMember
+	var own etcd.Member
 	var others []string
 	for _, m := range members {
-		if peerAddress(m.PeerURLs) == n.Private {
+		if etcd.PeerAddress(m.PeerURLs) == n.Private {
 			own = m
 			continue
 		}
@@ -100,10 +105,10 @@ func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) e
 		return e.learn(ctx, g, own, n, others)
 	}
 	if own.ID == "" {
-		return fmt.Errorf("it was removed from etcd while it caught up: move %s/member away", layout.EtcdData)
+		return fmt.Errorf("the local etcd member was removed from the etcd cluster while it was catching up; move %s/member aside", layout.EtcdData)
 	}
 	if own.IsLearner {
-		if err := g.ask(ctx, "/v3/cluster/member/promote", map[string]string{"ID": own.ID}, nil); err != nil {
+		if err := g.Promote(ctx, own.ID); err != nil {
 			return err
 		}
 	}
@@ -112,10 +117,10 @@ func (e EtcdData) Rejoin(ctx context.Context, n plan.Node, through netip.Addr) e
 
 // learn replaces the member that this server was by a learner, and lets that start. It always
 // returns an error, as a learner is not there yet.
-func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n plan.Node, others []string) error {
+func (e EtcdData) learn(ctx context.Context, g etcd.Client, own etcd.Member, n plan.Node, others []string) error {
 	k := e.Kubeadm
 	if own.Name != "" { // it has run before
-		if err := g.ask(ctx, "/v3/cluster/member/remove", map[string]string{"ID": own.ID}, nil); err != nil {
+		if err := g.RemoveOnce(ctx, own.ID); err != nil {
 			return err
 		}
 	}
@@ -123,7 +128,7 @@ func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n pl
 		if err := k.Journal.Start(StepEtcdRejoin); err != nil {
 			return err
 		}
-		if err := g.ask(ctx, "/v3/cluster/member/add", map[string]any{"peerURLs": []string{etcdPeer(n.Private)}, "isLearner": true}, nil); err != nil {
+		if err := g.AddLearner(ctx, n.Private); err != nil {
 			return err
 		}
 	}
@@ -133,5 +138,5 @@ func (e EtcdData) learn(ctx context.Context, g etcdGateway, own etcdMember, n pl
 	if err := errors.Join(k.put(layout.EtcdRejoins, nil, 0o600), k.Resume(ctx)); err != nil {
 		return err
 	}
-	return errors.New("it is a learner, and has not started yet; crictl ps -a shows it")
+	return errors.New("the local etcd member was added as a learner, and has not started yet (see crictl ps -a)")
 }

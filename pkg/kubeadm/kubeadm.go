@@ -1,10 +1,12 @@
-// Package kubeadm turns a server into a Kubernetes node with kubeadm: it writes
-// its configurations and certificate authorities, runs it in units of its own,
-// and reads what it left behind, so that a run that was cut off is taken up in
-// the right way.
+// Package kubeadm turns a server into a Kubernetes node and maintains it. It writes the
+// certificate authorities and kubeadm's configuration, runs kubeadm in systemd units, and
+// inspects what kubeadm left on disk, so that an interrupted run resumes safely. It also
+// drains and labels nodes, renews certificates, upgrades Kubernetes, and saves and restores
+// etcd.
 //
-// It never imports Kubernetes: the types it needs of kubeadm.k8s.io/v1beta4 and
-// of the API are its own. Floor 2, for muster's own programs.
+// internal/config generates the configuration files, and internal/etcd is the etcd client.
+// The package imports no Kubernetes modules: it declares the few API types that it needs.
+// It is an adapter for muster's own programs.
 package kubeadm
 
 import (
@@ -184,7 +186,7 @@ func (k *Kubeadm) JoinUnderway(ctx context.Context) (bool, error) {
 
 // ErrNotOurs is wrapped when a server holds a Kubernetes node that this instance
 // of muster did not make. Trying again cannot help.
-var ErrNotOurs = errors.New("this server has a Kubernetes node that muster did not create here")
+var ErrNotOurs = errors.New("this server has a Kubernetes installation that muster did not create")
 
 // run is one run of kubeadm.
 type run struct {
@@ -202,7 +204,7 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		return nil
 	}
 	if r.step == NotOurs {
-		return fmt.Errorf("%w: it has %s, which are not in the journal; if you do not need them, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
+		return fmt.Errorf("%w: found %s, with no record in muster's journal; if you do not need this installation, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
 	}
 	// kubeadm may have outlived an agent that was restarted: then wait for it.
 	underway, err := k.Units.Activating(ctx, r.unit)
@@ -213,14 +215,14 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		if err := k.clear(ctx, r); err != nil {
 			return err
 		}
-		config, err := r.prepare()
+		data, err := r.prepare()
 		if err != nil {
 			return err
 		}
 		if err := k.Journal.Start(r.journal); err != nil {
 			return err
 		}
-		if err := k.put(r.file, config, 0o600); err != nil {
+		if err := k.put(r.file, data, 0o600); err != nil {
 			return err
 		}
 		// kubeadm writes etcd's manifest, gives etcd its vote, and goes on; the kubelet
@@ -322,7 +324,7 @@ func (k *Kubeadm) prepareJoin(n plan.Node, j plan.Join, step Step, e Evidence) (
 			return nil, err
 		}
 		if hash := hashOf(j.CA); hash != a.hash {
-			return nil, fmt.Errorf("joining: the cluster's CA is %s, but this server has %s, from another cluster: reinstall this server", hash, a.hash)
+			return nil, fmt.Errorf("cannot join: the cluster CA is %s, but this server has CA %s from another cluster; reinstall this server", hash, a.hash)
 		}
 		authorities = &a
 	}
@@ -360,7 +362,7 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 	}
 	// A patches directory that is named and missing is an error to kubeadm.
 	if err := os.MkdirAll(k.path(layout.KubeadmPatches), 0o755); err != nil {
-		return fmt.Errorf("making kubeadm's patches directory: %w", err)
+		return fmt.Errorf("creating the kubeadm patches directory: %w", err)
 	}
 	files := Patches(n, k.resolver())
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -372,10 +374,10 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 }
 
 // removeSecrets takes away the files that hold a bootstrap token.
-func (k *Kubeadm) removeSecrets(config string) error {
-	for _, p := range []string{config, layout.DiscoveryFile} {
+func (k *Kubeadm) removeSecrets(file string) error {
+	for _, p := range []string{file, layout.DiscoveryFile} {
 		if err := os.Remove(k.path(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("removing a file that holds a token: %w", err)
+			return fmt.Errorf("removing a bootstrap token file: %w", err)
 		}
 	}
 	return nil

@@ -20,6 +20,8 @@ import (
 
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -114,7 +116,7 @@ func TestUpgradeKeepsEncryptionAndQuota(t *testing.T) {
 	noError(t, s.u.putEncryption(encryption.New()))
 	noError(t, s.u.layUpgrade(t.Context(), self, &upgradeFile{To: next}))
 	data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
-	if text := data[configurationKey]; err != nil || !strings.Contains(text, layout.Encryption) || !strings.Contains(text, "8589934592") {
+	if text := data[config.ClusterKind]; err != nil || !strings.Contains(text, layout.Encryption) || !strings.Contains(text, "8589934592") {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
@@ -145,8 +147,8 @@ func TestUpgradeWithUnevenKeys(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		data, _, err := s.u.ConfigMap(t.Context(), configurationMap)
-		if err != nil || strings.Contains(data[configurationKey], layout.Encryption) != (row.stored == encrypted) {
-			t.Errorf("%s: %v, kubeadm-config has\n%s", name, err, data[configurationKey])
+		if err != nil || strings.Contains(data[config.ClusterKind], layout.Encryption) != (row.stored == encrypted) {
+			t.Errorf("%s: %v, kubeadm-config has\n%s", name, err, data[config.ClusterKind])
 		}
 	}
 }
@@ -191,14 +193,14 @@ func TestCheckRestore(t *testing.T) {
 		want            string
 	}{
 		"fits":              {1 << 30, 2 << 30, podWith("etcd:3.6.8-0"), "", ""},
-		"no room":           {1 << 30, 1 << 30, podWith("etcd:3.6.8-0"), "", "needs 1152 MiB in /var/lib/etcd, and 1024 MiB are free"},
-		"over the default":  {3 << 30, 1 << 40, podWith("etcd:3.6.8-0"), "", "quota is 2048 MiB, so the restored etcd would refuse writes: set " + quota + "4294967296"},
+		"no room":           {1 << 30, 1 << 30, podWith("etcd:3.6.8-0"), "", "needs 1152 MiB in /var/lib/etcd, but only 1024 MiB are free"},
+		"over the default":  {3 << 30, 1 << 40, podWith("etcd:3.6.8-0"), "", "quota is 2048 MiB, so the restored etcd would reject writes; set " + quota + "4294967296"},
 		"raised by hand":    {3 << 30, 1 << 40, podWith("etcd:3.6.8-0", quota+"4294967296"), "", ""},
 		"no quota":          {3 << 30, 1 << 40, podWith("etcd:3.6.8-0", quota+"-1"), "", ""},
 		"an earlier etcd":   {1 << 20, 1 << 40, podWith("etcd:3.5.21-0"), "", "from etcd 3.6, which this server's etcd 3.5 cannot open"},
 		"an earlier patch":  {1 << 20, 1 << 40, podWith("etcd:3.6.4-0"), "", ""},
 		"a new server":      {3 << 30, 1 << 40, "", podWith("kube-apiserver:v1.36.3", encryptsByMuster, "--audit-log-path=/kms/log") + kmsVolume, ""},
-		"a file is missing": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/kms.yaml") + kmsVolume, "needs /etc/kms/kms.yaml,"},
+		"a file is missing": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/kms.yaml") + kmsVolume, "nor on this server: /etc/kms/kms.yaml;"},
 		"kubeadm writes it": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--kubeconfig=/kms/scheduler.conf", "--authentication-kubeconfig=/kms/controller-manager.conf") +
 			strings.Replace(kmsVolume, "/etc/kms, type: DirectoryOrCreate", "/etc/kubernetes, type: Directory", 1), ""},
 		"it was put there": {1 << 20, 1 << 40, "", podWith("kube-apiserver:v1.36.3", "--encryption-provider-config=/kms/there.yaml") + kmsVolume, ""},
@@ -280,24 +282,27 @@ func TestRebuildDryRun(t *testing.T) {
 	r, h := toRebuild(t, 3<<30)
 	token, err := NewToken(rand.Reader)
 	noError(t, err)
-	config, err := InitConfig(InitInput{Cluster: r.Kubeadm.Cluster, Node: self, Token: token})
+	file, err := InitConfig(InitInput{Cluster: r.Kubeadm.Cluster, Node: self, Token: token})
 	noError(t, err)
-	byHand := allOf(merging(etcdPod, settings{}, settings{args: map[string][]string{backendQuotaFlag: {"8589934592"}}}),
-		merging(apiServerPod, settings{}, settings{map[string][]string{"enable-admission-plugins": {"NodeRestriction,AlwaysPullImages"}}, map[string]volume{"kms": {"kms", "/etc/kms", "/kms", true, "DirectoryOrCreate"}}}))
-	config, err = editInitConfig(config, byHand)
+	byHand := config.Chain(config.MergeSettings(config.EtcdPod, config.Settings{}, config.Settings{Args: map[string][]string{config.BackendQuotaFlag: {"8589934592"}}}),
+		config.MergeSettings(config.APIServerPod, config.Settings{}, config.Settings{
+			Args:    map[string][]string{"enable-admission-plugins": {"NodeRestriction,AlwaysPullImages"}},
+			Volumes: map[string]config.Volume{"kms": {Name: "kms", HostPath: "/etc/kms", MountPath: "/kms", ReadOnly: true, PathType: "DirectoryOrCreate"}},
+		}))
+	file, err = config.ApplyToInit(file, byHand)
 	noError(t, err)
-	before := manifestsOf(string(config))
-	for _, p := range staticPods {
-		data, err := os.ReadFile(filepath.Join(before, filepath.Base(p.manifest)))
+	before := manifestsOf(string(file))
+	for _, p := range config.StaticPods {
+		data, err := os.ReadFile(filepath.Join(before, filepath.Base(p.Manifest)))
 		noError(t, err)
-		h.leave(inSnapshot+p.manifest, strings.NewReplacer(self.Private.String(), "10.99.14.77", self.Name, "cp9").Replace(string(data)))
+		h.leave(inSnapshot+p.Manifest, strings.NewReplacer(self.Private.String(), "10.99.14.77", self.Name, "cp9").Replace(string(data)))
 	}
 	after := manifestsOf(rebuildConfig(t, r, h))
-	for _, p := range staticPods {
-		want, _ := os.ReadFile(filepath.Join(before, filepath.Base(p.manifest)))
-		got, _ := os.ReadFile(filepath.Join(after, filepath.Base(p.manifest)))
+	for _, p := range config.StaticPods {
+		want, _ := os.ReadFile(filepath.Join(before, filepath.Base(p.Manifest)))
+		got, _ := os.ReadFile(filepath.Join(after, filepath.Base(p.Manifest)))
 		if diff := cmp.Diff(lines(string(want)), lines(string(got))); diff != "" {
-			t.Errorf("%s: %s", p.manifest, diff)
+			t.Errorf("%s: %s", p.Manifest, diff)
 		}
 	}
 }
@@ -324,11 +329,11 @@ func TestRestoredAlarmIsCleared(t *testing.T) {
 		t.Skip("it starts etcd twice")
 	}
 	bin, dir := filepath.Dir(real(t)), t.TempDir()
-	g := etcdGateway{base: "http://etcd", client: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+	g := etcd.New(etcd.Deps{URL: "http://etcd", HTTP: &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", dir+"/client:1")
-	}}}}
+	}}}})
 	put := func() error {
-		return g.ask(t.Context(), "/v3/kv/put", map[string][]byte{"key": {1}, "value": {1}}, nil)
+		return g.Call(t.Context(), "/v3/kv/put", map[string][]byte{"key": {1}, "value": {1}}, nil)
 	}
 	start := func(data string) (stop func()) {
 		cmd := exec.CommandContext(t.Context(), bin+"/etcd", "--data-dir="+data, "--listen-client-urls=unix://client:1", "--advertise-client-urls=unix://client:1", "--listen-peer-urls=unix://peer:1")
@@ -336,17 +341,19 @@ func TestRestoredAlarmIsCleared(t *testing.T) {
 		noError(t, cmd.Start())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		noError(t, awaitSteady(ctx, 0, func(ctx context.Context) error { return g.ask(ctx, "/v3/kv/range", map[string][]byte{"key": {1}}, nil) }))
+		noError(t, awaitSteady(ctx, 0, func(ctx context.Context) error {
+			return g.Call(ctx, "/v3/kv/range", map[string][]byte{"key": {1}}, nil)
+		}))
 		return func() { cmd.Process.Signal(os.Interrupt); cmd.Wait() }
 	}
 	stop := start("full")
-	noError(t, g.ask(t.Context(), "/v3/maintenance/alarm", map[string]string{"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": "18446744073709551000"}, nil))
+	noError(t, g.Call(t.Context(), "/v3/maintenance/alarm", map[string]string{"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": "18446744073709551000"}, nil))
 	stop()
 	noError(t, exec.Command(bin+"/etcdutl", "snapshot", "restore", dir+"/full/member/snap/db", "--skip-hash-check", "--data-dir", dir+"/restored").Run())
 	defer start("restored")()
 	if err := put(); err == nil || !strings.Contains(err.Error(), "space exceeded") {
 		t.Fatalf("before the alarm is cleared: %v", err)
 	}
-	noError(t, g.clearRestoredAlarms(t.Context()))
+	noError(t, g.ClearNoSpaceAlarms(t.Context()))
 	noError(t, put())
 }

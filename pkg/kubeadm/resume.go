@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -84,7 +85,7 @@ func leftBehind(root string) []string {
 // laidByAgent says whether the agent wrote a file below pki. It writes the authorities
 // with their keys; a worker has only the CA's certificate, from kubeadm.
 func laidByAgent(root, name string) bool {
-	if name == filepath.Base(layout.Encryption) || slices.Contains(optionNames, name) {
+	if name == filepath.Base(layout.Encryption) || slices.Contains(config.APIServerFileNames, name) {
 		return true
 	}
 	_, err := os.Stat(filepath.Join(root, layout.KubernetesPKI, caKey))
@@ -191,7 +192,7 @@ func (e Evidence) String() string {
 		found = append(found, layout.EtcdData+"/member")
 	}
 	if len(found) == 0 {
-		return "nothing of Kubernetes"
+		return "no Kubernetes files"
 	}
 	return strings.Join(found, ", ")
 }
@@ -201,11 +202,11 @@ func (e Evidence) String() string {
 func localServer(root string) (netip.AddrPort, error) {
 	a, err := kubeapi.Load(root, controllerManagerConf)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("finding this server's API server in /etc/kubernetes/controller-manager.conf: %w", err)
+		return netip.AddrPort{}, fmt.Errorf("reading the local API server address from /etc/kubernetes/controller-manager.conf: %w", err)
 	}
 	at, err := netip.ParseAddrPort(a.Server.Host)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("finding the API server of this server: %s names %q, expected address:port", controllerManagerConf, a.Server.Host)
+		return netip.AddrPort{}, fmt.Errorf("reading the local API server address from %s: invalid value %q: must be address:port", controllerManagerConf, a.Server.Host)
 	}
 	return at, nil
 }

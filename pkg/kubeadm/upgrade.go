@@ -14,6 +14,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -37,7 +38,7 @@ type Upgrades struct {
 	healthy func(ctx context.Context) error
 	members func(ctx context.Context) ([]plan.EtcdMember, error)
 	node    func(ctx context.Context, name string) (Node, bool, error)
-	share   func(ctx context.Context, change edit) error // edits kubeadm-config
+	share   func(ctx context.Context, change config.Edit) error // edits kubeadm-config
 }
 
 // Times of an upgrade.
@@ -56,7 +57,7 @@ const componentFailed = "couldn't upgrade control plane"
 func (u *Upgrades) running(ctx context.Context) (string, error) {
 	out, err := u.Run(ctx, u.Prefix.Bin()+"/kubelet", "--version")
 	if err != nil {
-		return "", fmt.Errorf("asking the kubelet for its version: %w", err)
+		return "", fmt.Errorf("getting the kubelet version: %w", err)
 	}
 	return strings.TrimPrefix(strings.TrimSpace(string(out)), "Kubernetes "), nil
 }
@@ -96,7 +97,7 @@ func (u *Upgrades) Begin(ctx context.Context, to string) error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("keeping the way back from Kubernetes %s: %w", to, err)
+			return fmt.Errorf("backing up files before the upgrade to Kubernetes %s: %w", to, err)
 		}
 		f.Former[path] = data
 	}
@@ -128,7 +129,7 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 		next, again = plan.UpgradeReturned, true
 		err = u.goBack(ctx, f)
 	default:
-		return fmt.Errorf("the upgrade of Kubernetes is at the unknown stage %q: %s", f.Stage, layout.KubernetesUpgrade)
+		return fmt.Errorf("unknown Kubernetes upgrade stage %q in %s", f.Stage, layout.KubernetesUpgrade)
 	}
 	if ctx.Err() != nil {
 		return ctx.Err() // the next run of the agent goes on
@@ -248,14 +249,14 @@ func (u *Upgrades) layUpgrade(ctx context.Context, n plan.Node, f *upgradeFile) 
 	if err != nil {
 		return err
 	}
-	config, err := upgradeConfig(u.Cluster.Spec.Kubernetes, f.To, etcd, u.planeTimeout())
+	file, err := config.Upgrade(u.Cluster.Spec.Kubernetes, f.To, etcd, u.planeTimeout())
 	if err != nil {
 		return err
 	}
-	if err := u.put(layout.UpgradeEnv, upgradeEnv(f.To, f.First), 0o600); err != nil {
+	if err := u.put(layout.UpgradeEnv, config.UpgradeEnv(f.To, f.First), 0o600); err != nil {
 		return err
 	}
-	return u.put(layout.UpgradeConfig, config, 0o600)
+	return u.put(layout.UpgradeConfig, file, 0o600)
 }
 
 // tagOf is the tag of an image, if that is its name.
@@ -272,16 +273,16 @@ func (u *Upgrades) planeStands(ctx context.Context) error {
 		return nil
 	}
 	healthy, members := u.looks()
-	err := trial{check: healthy, inconclusive: busy, within: u.planeTimeout(), patience: u.busyTimeout()}.run(ctx)
+	err := trial{check: healthy, inconclusive: busy, within: u.planeTimeout(), busyTimeout: u.busyTimeout()}.run(ctx)
 	if errors.As(err, new(hindered)) {
 		return err
 	}
 	if err != nil {
-		return fatal{fmt.Errorf("the API server of this server is not healthy: %w", err)}
+		return fatal{fmt.Errorf("the local API server is not healthy: %w", err)}
 	}
 	all, err := members(ctx)
 	if err != nil {
-		return hindered{fmt.Errorf("etcd does not answer: %w", err)}
+		return hindered{fmt.Errorf("etcd is not responding: %w", err)}
 	}
 	if err := plan.AllVote(all); err != nil {
 		return hindered{err}
@@ -340,8 +341,8 @@ func (k *Kubeadm) clusterVersion(ctx context.Context) (string, error) {
 	var c struct {
 		Version string `yaml:"kubernetesVersion"`
 	}
-	if err := yaml.Unmarshal([]byte(data[configurationKey]), &c); err != nil || c.Version == "" {
-		return "", fmt.Errorf("the ConfigMap kube-system/%s names no version of Kubernetes: %w", configurationMap, errors.Join(err, errors.New("kubeadm wrote it once, and reads it for each upgrade")))
+	if err := yaml.Unmarshal([]byte(data[config.ClusterKind]), &c); err != nil || c.Version == "" {
+		return "", fmt.Errorf("cannot read kubernetesVersion from ConfigMap kube-system/%s: %w", configurationMap, errors.Join(err, errors.New("kubeadm init writes this field, and every upgrade requires it")))
 	}
 	return c.Version, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -111,8 +112,8 @@ func toUpgrade(t *testing.T) *upgraded {
 		node: func(context.Context, string) (Node, bool, error) {
 			return Node{Name: "cp1", Ready: true, Version: s.kubelet}, true, nil
 		},
-		share: func(_ context.Context, change edit) error { // the API server's certificate is not valid in virtual time
-			_, err := edited([]byte("kubernetesVersion: "+was), change)
+		share: func(_ context.Context, change config.Edit) error { // the API server's certificate is not valid in virtual time
+			_, err := config.Apply([]byte("kubernetesVersion: "+was), change)
 			return err
 		},
 	}
@@ -286,9 +287,9 @@ func TestUpgradeGoesBack(t *testing.T) {
 		}, "no images", all(was), upgradeTries},
 		"kubeadm was killed, and the control plane is down": {func(s *upgraded) {
 			s.kubeadm = func() error { s.upgrade(); s.standing = errors.New("connection refused"); return errors.New("killed") }
-		}, "the API server of this server is not healthy: connection refused: not within 5m0s", all(was), 1},
+		}, "the local API server is not healthy: connection refused: timed out after 5m0s", all(was), 1},
 		"the kubelet does not start": {func(s *upgraded) { s.bad = next },
-			"kubelet v1.36.4 has not reported to Kubernetes; journalctl -u kubelet says why: not within 3m0s", newPlane, 1},
+			"kubelet v1.36.4 has not reported node status; see journalctl -u kubelet: timed out after 3m0s", newPlane, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := toUpgrade(t)
@@ -314,7 +315,7 @@ func TestUpgradeWaitsForEtcd(t *testing.T) {
 	s.begin(next)
 	s.other = true
 	for range 2 * upgradeTries {
-		if err := s.u.GoOn(t.Context(), self); err == nil || !strings.Contains(err.Error(), "the etcd of cp2") {
+		if err := s.u.GoOn(t.Context(), self); err == nil || !strings.Contains(err.Error(), "the etcd member on cp2") {
 			t.Fatalf("it goes on with %v", err)
 		}
 	}

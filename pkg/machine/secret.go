@@ -13,6 +13,7 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/identity"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/rpc"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -21,28 +22,28 @@ import (
 // ShakeHands asks a server's enrolment port with a certificate by the first of the
 // secrets, and takes one by any of them for an answer.
 func ShakeHands(ctx context.Context, spec cluster.Spec, secrets []cluster.Secret, self identity.Subject, other member.Member) error {
-	const patience = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 5 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	ring, err := EnrolmentRing(spec.ID, secrets, self)
 	if err != nil {
 		return err
 	}
-	_, err = rpc.NewClient(spec.Ports.Enrolment, ring.ClientConfig, identify).Status(ctx, agent.Peer{Inst: other.Inst, Address: other.Address})
+	_, err = rpc.NewClient(spec.Ports.Enrolment, ring.ClientConfig, keys.Identify).Status(ctx, agent.Peer{Inst: other.Inst, Address: other.Address})
 	return err
 }
 
 // EnrolmentRing is a certificate by the first of the secrets, and belief in all of them.
 func EnrolmentRing(specID string, secrets []cluster.Secret, self identity.Subject) (*identity.Keyring, error) {
-	var keys []identity.Keys
+	var derived []identity.Keys
 	for _, s := range secrets {
 		k, err := identity.Derive(s, specID)
 		if err != nil {
 			return nil, err
 		}
-		keys = append(keys, k)
+		derived = append(derived, k)
 	}
-	return enrolmentRing(keys[0], keys, self)
+	return keys.EnrolmentRing(derived[0], derived, self)
 }
 
 // ReplaceClusterFile replaces the cluster file and starts the agent anew, which reads it once.
@@ -60,7 +61,7 @@ func ReplaceClusterFile(ctx context.Context, path string, c cluster.Cluster) err
 		return fmt.Errorf("writing the cluster file: %w", err)
 	}
 	if err := units.Restart(ctx, layout.UnitAgent); err != nil {
-		return fmt.Errorf("the cluster file is written, but the agent was not restarted: %w (systemctl restart muster)", err)
+		return fmt.Errorf("wrote the cluster file, but cannot restart the agent: %w (run systemctl restart muster)", err)
 	}
 	return nil
 }
@@ -69,10 +70,10 @@ func ReplaceClusterFile(ctx context.Context, path string, c cluster.Cluster) err
 func ScrubUserData(ctx context.Context, c cluster.Cluster, log *slog.Logger) {
 	files, err := scrubber(c).Run(ctx)
 	if len(files) > 0 {
-		log.Info("the secret was taken out of cloud-init's copies of user-data", "files", strings.Join(files, " "))
+		log.Info("removed the cluster secret from cloud-init's copies of the user-data", "files", strings.Join(files, " "))
 	}
 	if err != nil {
-		log.Warn("user-data", "error", err)
+		log.Warn("cannot remove the cluster secret from the user-data", "error", err)
 	}
 }
 

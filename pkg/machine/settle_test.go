@@ -16,6 +16,7 @@ import (
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/teardown"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -114,7 +115,7 @@ func TestSettle(t *testing.T) {
 	old := d.hardware
 	d.hardware = device.Hardware{UUID: "4c4c4544-0051-3210-8057-b2c04f4d3534", MACs: []string{"68:05:ca:b8:f1:aa"}}
 	_, moved := d.boot(t)
-	if moved.Origin != election.Fresh || moved.Inst == first.Inst || moved.HW == first.HW || !strings.Contains(moved.Text, "a cloned or moved disk") {
+	if moved.Origin != election.Fresh || moved.Inst == first.Inst || moved.HW == first.HW || !strings.Contains(moved.Text, "the disk was cloned or moved") {
 		t.Errorf("the disk in another server: %+v", moved)
 	}
 	if _, s := d.boot(t); s.Origin != election.Kept || s.Inst != moved.Inst {
@@ -140,7 +141,7 @@ func TestSettleDamaged(t *testing.T) {
 	_, first := d.boot(t)
 	d.write(t, layout.Elect+"/state.b", "zeros")
 	_, s := d.boot(t)
-	if s.Origin != election.Fresh || s.Inst == first.Inst || !strings.Contains(s.Text, "counts as wiped") || !strings.Contains(s.Text, "state.b") {
+	if s.Origin != election.Fresh || s.Inst == first.Inst || !strings.Contains(s.Text, "is treated as wiped") || !strings.Contains(s.Text, "state.b") {
 		t.Errorf("%+v", s)
 	}
 	if _, next := d.boot(t); next.Origin != election.Kept || next.Inst != s.Inst {
@@ -181,8 +182,8 @@ func TestSettleForeign(t *testing.T) {
 		d.spec.ID = id("9")
 		before := d.tree(t)
 		_, s := d.boot(t)
-		if want := "the state on this disk belongs to cluster " + trustSpec + ", but the user-data to cluster " + id("9") + ": nothing is changed; " +
-			"to use it in this cluster, reinstall it"; s.Origin != election.Foreign || !strings.HasPrefix(s.Text, want) {
+		if want := "the state on this disk belongs to cluster " + trustSpec + ", but the user-data is for cluster " + id("9") + ": no changes were made; " +
+			"to use this server in this cluster, reinstall it"; s.Origin != election.Foreign || !strings.HasPrefix(s.Text, want) {
 			t.Errorf("%s hardware: %+v", name, s)
 		}
 		if diff := cmp.Diff(before, d.tree(t)); diff != "" || d.forgot > 0 {
@@ -210,10 +211,10 @@ func TestSettleClone(t *testing.T) {
 		traces   bool
 		says     string
 	}{
-		"of a used server": {newDisk(t).hardware.UUID, other, false, "a cloned or moved disk, or spec.identity.source was changed; this server takes part as a new instance"},
+		"of a used server": {newDisk(t).hardware.UUID, other, false, "the disk was cloned or moved, or spec.identity.source was changed; this server continues as a new instance"},
 		"on a board with the same UUID": {newDisk(t).hardware.UUID, device.Hardware{UUID: newDisk(t).hardware.UUID, MACs: other.MACs}, false,
-			"and other network cards (68:05:ca:b8:f1:f8, here 68:05:ca:b8:f1:aa): a disk cloned to a board with the same UUID, or all cards were replaced; this server takes part as a new instance"},
-		"on boards with a UUID that many share": {"03000200-0400-0500-0006-000700080009", device.Hardware{UUID: "03000200-0400-0500-0006-000700080009", MACs: other.MACs}, false, "a cloned or moved disk"},
+			"but different network cards (68:05:ca:b8:f1:f8, now 68:05:ca:b8:f1:aa): the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance"},
+		"on boards with a UUID that many share": {"03000200-0400-0500-0006-000700080009", device.Hardware{UUID: "03000200-0400-0500-0006-000700080009", MACs: other.MACs}, false, "the disk was cloned or moved"},
 		"of a member of a cluster":              {newDisk(t).hardware.UUID, other, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -283,8 +284,8 @@ func TestBuriedStaysDown(t *testing.T) {
 			t.Errorf("%s: %v, expected %q", when, err, says)
 		}
 	}
-	down("before the agent looked", "a server with the network cards 68:05:ca:b8:f1:f8; here are 68:05:ca:b8:f1:aa")
-	const says = "this disk carries the node of hardware "
+	down("before the agent looked", "a server with network cards 68:05:ca:b8:f1:f8, but this server has 68:05:ca:b8:f1:aa")
+	const says = "this disk contains a node from hardware "
 	for range 2 {
 		_, settled := clone.boot(t)
 		if !strings.HasPrefix(settled.Buried, says) || !strings.Contains(settled.Buried, layout.KubeletConf) {
@@ -299,7 +300,7 @@ func TestBuriedStaysDown(t *testing.T) {
 		*fakeUnit
 		activeUnits
 	}{&fakeUnit{}, nil}}
-	if err := r.clear(t.Context()); err != nil {
+	if err := teardown.ClearDisk(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
 	if err := clone.start(t); err != nil {
@@ -320,7 +321,7 @@ func TestBuriedFirst(t *testing.T) {
 	if err := os.MkdirAll(filepath.Join(clone.root, layout.Buried, "in the way"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := clone.settle(); err == nil || !strings.Contains(err.Error(), "marking that this disk carries another server's node") {
+	if _, _, err := clone.settle(); err == nil || !strings.Contains(err.Error(), "recording that this disk contains Kubernetes data from another server") {
 		t.Errorf("got %v", err)
 	}
 	if clone.forgot > 0 || !clone.has(layout.Elect+"/state.b") {
@@ -349,7 +350,7 @@ func TestSettleCards(t *testing.T) {
 		"both, one after the other":    {uuid, "auto", []boot{{macs: []string{a, b}}, {macs: []string{b, c}}, {macs: []string{c}}}},
 		"the other was away meanwhile": {uuid, "auto", []boot{{macs: []string{a, b}}, {macs: []string{b}}, {macs: []string{a}}}},
 		"all are replaced":             {uuid, "auto", []boot{{macs: []string{a, b}}, {[]string{c}, replaced}, {macs: []string{c}}}},
-		"all are replaced, mac":        {"", "mac", []boot{{macs: []string{a, b}}, {[]string{c}, "a cloned or moved disk"}}},
+		"all are replaced, mac":        {"", "mac", []boot{{macs: []string{a, b}}, {[]string{c}, "the disk was cloned or moved"}}},
 	} {
 		d, inst, hw := newDisk(t), "", ""
 		d.spec.Identity.Source = tt.source
@@ -383,7 +384,7 @@ func TestSettleWaitsForACard(t *testing.T) {
 	d := newDisk(t)
 	d.hardware = device.Hardware{UUID: "To be filled by O.E.M."}
 	_, _, err := d.settle()
-	if want := `no hardware identity: the DMI product UUID is "to be filled by o.e.m.", which is not a UUID, and there is no Ethernet link with a permanent MAC address; ` +
+	if want := `cannot determine the hardware ID: the DMI product UUID "to be filled by o.e.m." is not a valid UUID, and no Ethernet interface has a permanent MAC address; ` +
 		"set spec.identity.source: metadata"; err == nil || err.Error() != want {
 		t.Errorf("got %v\nwant %s", err, want)
 	}
@@ -408,7 +409,7 @@ func TestSettleWipedMember(t *testing.T) {
 		}
 		d.write(t, layout.Elect+"/state.b", "zeros")
 		_, s := d.boot(t)
-		if s.Origin != election.Fresh || !strings.Contains(s.Text, "counts as wiped") || (s.Evidence != "") != traces {
+		if s.Origin != election.Fresh || !strings.Contains(s.Text, "is treated as wiped") || (s.Evidence != "") != traces {
 			t.Errorf("traces %v: %+v", traces, s)
 		}
 		if kept := d.has(layout.PKI); kept != traces || (d.forgot == 0) != traces {
@@ -430,17 +431,17 @@ func TestSettleDisk(t *testing.T) {
 		"unreadable state": {
 			func() error { return errors.Join(os.Rename(slot, slot+".aside"), os.Symlink("/proc/self/mem", slot)) },
 			func() error { return os.Rename(slot+".aside", slot) },
-			"the fence's state cannot be read, but may not be lost",
+			"the fence state is unreadable but may still exist",
 		},
 		"traces that cannot be looked for": {
 			func() error { return os.WriteFile(filepath.Join(d.root, "etc"), nil, 0o600) },
 			func() error { return os.Remove(filepath.Join(d.root, "etc")) },
-			"looking for traces of a cluster on this disk: ",
+			"checking this disk for existing cluster data: ",
 		},
 		"no write": {
 			func() error { return os.Mkdir(filepath.Join(d.root, layout.Elect, "probe"), 0o700) },
 			func() error { return os.Remove(filepath.Join(d.root, layout.Elect, "probe")) },
-			"cannot hold votes, so this server does not vote: ",
+			"cannot store votes in " + filepath.Join(d.root, layout.Elect) + ", so this server cannot vote: ",
 		},
 	} {
 		if err := c.breaks(); err != nil {
@@ -476,7 +477,7 @@ func TestSettleSource(t *testing.T) {
 			d.spec.Identity.Source = change[1]
 			_, now := d.boot(t)
 			if same := now.Inst == first.Inst && now.HW == first.HW; same != sealed || (now.Text == "") != sealed ||
-				!sealed && !strings.Contains(now.Text, "or spec.identity.source was changed; this server takes part as a new instance") {
+				!sealed && !strings.Contains(now.Text, "or spec.identity.source was changed; this server continues as a new instance") {
 				t.Errorf("sealed %v, %v: same %v, %q", sealed, change, same, now.Text)
 			}
 		}

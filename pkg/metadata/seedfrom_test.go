@@ -34,17 +34,17 @@ func TestSeedFrom(t *testing.T) {
 		{name: "without a slash, in quotes", cmdline: `ro "ds=nocloud-net;s=URL/__dmi.chassis-serial-number__"`, want: "i-seed seed a"},
 		{name: "an empty word", cmdline: "ds=nocloud;s=URL/SN7__dmi.baseboard-asset-tag__/", want: "i-seed seed a"},
 		{name: "the name inside", cmdline: "ds=nocloud;seedfrom=URL/by/%s/__dmi.system-uuid__", want: "i-by by "},
-		{name: "a word that is none", cmdline: "ds=nocloud;s=URL/__dmi.colour__/", err: "/__dmi.colour__/meta-data: the metadata service does not know this server"},
+		{name: "a word that is none", cmdline: "ds=nocloud;s=URL/__dmi.colour__/", err: "/__dmi.colour__/meta-data: the metadata service has no entry for this server"},
 		{name: "a directory", cmdline: "ds=nocloud;s=file:///seeds/__dmi.chassis-serial-number__/", want: "i-file file "},
 		{name: "its path alone", cmdline: "ds=nocloud;s=/seeds/SN7", want: "i-file file "},
-		{name: "no such directory", cmdline: "ds=nocloud;s=file:///nowhere/", err: "the seed that the kernel's command line names"},
+		{name: "no such directory", cmdline: "ds=nocloud;s=file:///nowhere/", err: "reading the seed from the kernel command line"},
 		{name: "id and name before the seed's", cmdline: "ds=nocloud;s=/seeds/SN7;i=i-7;h=cp7", want: "i-7 cp7 "},
 		{name: "the seed's id is a date", cmdline: "ds=nocloud;s=/seeds/dated;h=cp7", want: "2026-05-17 cp7 "},
 		{name: "id, name and a tag without a seed", cmdline: "ds=nocloud;i=i-7;h=cp7;tags=muster-role=control-plane", want: "i-7 cp7 muster-role=control-plane"},
 		{name: "the serial number", serial: "ds=nocloud;s=/seeds/SN7;h=cp8", want: "i-file cp8 "},
 		{name: "the serial number first", serial: "ds=nocloud;h=cp8", cmdline: "ds=nocloud;s=/seeds/SN7;h=cp7", want: "i-file cp8 "},
 		{name: "cloud-init's copy has it all", cmdline: "ds=nocloud;s=ftp://10.0.0.1/;i=x", kept: kept, want: "i-kept kept "},
-		{name: "no copy yet", cmdline: "ds=nocloud;s=ftp://10.0.0.1/", err: "which only cloud-init can read, but cloud-init has not saved a copy yet; cloud-init status --long shows why"},
+		{name: "no copy yet", cmdline: "ds=nocloud;s=ftp://10.0.0.1/", err: "which only cloud-init can read, but cloud-init has not saved a copy yet; see cloud-init status --long"},
 	} {
 		files := maps.Clone(base)
 		files["proc/cmdline"] = strings.ReplaceAll(tt.cmdline, "URL", service.URL)
@@ -104,7 +104,7 @@ func TestAskedLater(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "asks to retry later") {
+		if f, err := r.Read(t.Context()); !errors.Is(err, ErrNoAnswer) || !strings.Contains(err.Error(), "is temporarily unavailable") {
 			t.Errorf("%d: settled as %s, %v", code, f.Platform, err)
 		}
 		s.Close()
@@ -135,7 +135,11 @@ func TestMendedID(t *testing.T) {
 			if servers != nil && (err != nil || d.ID != "rack1-u7" || d.Hostname != "cp1") {
 				t.Errorf("%s: %+v, %v", tt.platform, d, err)
 			}
-			if servers == nil && (err == nil || !strings.Contains(err.Error(), "no id")) {
+			want := "has no id"
+			if tt.platform == cluster.PlatformAuto { // detection rejects the document
+				want = "the server ID is missing"
+			}
+			if servers == nil && (err == nil || !strings.Contains(err.Error(), want)) {
 				t.Errorf("%s without spec.static: %+v, %v", tt.platform, d, err)
 			}
 		}

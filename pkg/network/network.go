@@ -18,6 +18,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -169,7 +170,7 @@ func (r *Reconciler) RemoveAddress(_ context.Context, p netip.Prefix) error {
 			continue
 		}
 		if !isOurs(a, r.claims.load()) {
-			return fmt.Errorf("%s on lo was not added by muster (label %q, expected %q): remove it with `ip addr del %s dev lo` and stop what added it", p, a.Label, AddressLabel, p)
+			return fmt.Errorf("%s on lo was not added by muster (label %q, expected %q): remove it with `ip addr del %s dev lo` and stop the program that added it", p, a.Label, AddressLabel, p)
 		}
 		return r.remove(a)
 	}
@@ -234,7 +235,7 @@ func (r *Reconciler) add(a address) error {
 	if err := r.lo.AddAddress(a); err != nil {
 		return fmt.Errorf("add %s to lo: %w", a.Prefix, err)
 	}
-	r.log.Info("address added to lo", "address", a.Prefix)
+	r.log.Info("address added to lo", "address", a.Prefix, "event", metrics.AddressAdded)
 	return nil
 }
 
@@ -255,9 +256,9 @@ func (r *Reconciler) destroySockets(a netip.Addr) {
 	switch {
 	case err != nil:
 		// Not worth failing for: the connections end by themselves, only later.
-		r.log.Debug("connections of a removed address not destroyed", "address", a, "err", err)
+		r.log.Debug("cannot close connections to a removed address", "address", a, "err", err)
 	case n > 0:
-		r.log.Info("connections of a removed address destroyed", "address", a, "count", n)
+		r.log.Info("closed connections to a removed address", "address", a, "count", n)
 	}
 }
 
@@ -289,9 +290,9 @@ func (r *Reconciler) replaceRoute(want plan.Route) error {
 		return fmt.Errorf("route to %s: %w", want.Dst.Addr(), err)
 	}
 	if err := r.table.ReplaceRoute(route{Route: want, Protocol: RouteProtocol, Link: link, Onlink: onlink}); err != nil {
-		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is on a link: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
+		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is directly reachable: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
 	}
-	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src)
+	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src, "event", metrics.RouteAdded)
 	return nil
 }
 

@@ -36,7 +36,7 @@ func keepEarlierKeys(dir string, earlier []byte) error {
 	before, errBefore := encryption.Parse(earlier)
 	after, errAfter := encryption.Parse(later)
 	if err := errors.Join(errBefore, errAfter); err != nil {
-		return fmt.Errorf("%s changed while etcd was being saved, and its versions cannot be merged: %w; run bootstrap snapshot again", layout.Encryption, err)
+		return fmt.Errorf("%s changed while the snapshot was being saved, and the old and new keys cannot be merged: %w; run bootstrap snapshot again", layout.Encryption, err)
 	}
 	both, err := after.With(before).Configuration()
 	if err != nil {
@@ -65,7 +65,7 @@ func verifySecrets(dir string) error {
 	keys, _ := encryption.Parse(file) // without valid keys, any Secret that needs one fails below
 	for _, secret := range sample.Kvs {
 		if err := keys.Verify(secret.Value); err != nil {
-			return fmt.Errorf("the snapshot's keys cannot decrypt the Secret %q: %w; run bootstrap snapshot to save a new one", secret.Key, err)
+			return fmt.Errorf("the snapshot's encryption keys cannot decrypt Secret %q: %w; run bootstrap snapshot to save a new snapshot", secret.Key, err)
 		}
 	}
 	return nil

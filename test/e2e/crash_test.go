@@ -26,7 +26,7 @@ func TestCrash(t *testing.T) { crashRound(t, handful) }
 
 // TestCrashTable loses the power of a server at every point of its way into the
 // cluster, and expects one healthy cluster from each without an operator. make
-// crash-table runs it (MUSTER_E2E=crash) and prints the times of docs/testing.md.
+// crash-table runs it (MUSTER_E2E=crash) and prints the times of docs/figures.md.
 func TestCrashTable(t *testing.T) {
 	if os.Getenv("MUSTER_E2E") != "crash" {
 		t.Skip("MUSTER_E2E is not crash: make crash-table runs it, some 45 minutes")
@@ -180,7 +180,7 @@ func (c *formation) ran(s *rig.Server, since time.Time) string {
 		}
 	}
 	if out == nil {
-		return "nothing to do"
+		return "nothing"
 	}
 	return strings.Join(out, ", ")
 }
@@ -210,9 +210,12 @@ func onDisk(s *rig.Server) string {
 			return nil
 		})
 	}
-	text := fmt.Sprintf("%s; %d files", last, files)
+	text := fmt.Sprintf("%s; %d file", last, files)
+	if files != 1 {
+		text += "s"
+	}
 	if torn > 0 {
-		text += fmt.Sprintf(", %d of them torn", torn)
+		text += fmt.Sprintf(", %d torn", torn)
 	}
 	if _, err := os.Stat(s.HostPath(layout.EtcdData + "/member")); err == nil {
 		text += "; etcd has data"

@@ -1,0 +1,99 @@
+package rollout
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+// CatchUp updates a joining server to the cluster's spec and agent, because its user-data may be years
+// old. While the cluster is forming no spec is available, and CatchUp does not wait for one.
+func (f *SpecFollower) CatchUp(ctx context.Context, d election.Decree) error {
+	running, _ := f.revisions.Running()
+	if !f.upgrader.OnTrial() {
+		newest, err := f.fetchNewest(ctx, d, running)
+		if err == nil && newest.Revision > running.Revision {
+			// A revision that this agent cannot parse is reported once the server is a node.
+			if differs, err := f.revisions.Keep(newest); err == nil && differs {
+				return ErrRevised
+			}
+		}
+	}
+	if running.Revision == 0 {
+		return nil
+	}
+	return f.upgrader.awaitPinnedAgent(ctx)
+}
+
+// awaitPinnedAgent waits until this server runs the pinned agent, or the upgrade to it has failed on
+// any server.
+func (u *AgentUpgrader) awaitPinnedAgent(ctx context.Context) error {
+	if u.program == nil {
+		return nil
+	}
+	u.AwaitsAgent.Store(true)
+	defer u.AwaitsAgent.Store(false)
+	const waitingFor = "the cluster's pinned agent to be installed before joining"
+	defer u.Board.EndWait(waitingFor)
+	for {
+		if a := u.Board.Read().Agent; a.SHA256 != "" && a.State == "" || AgentProblem(a) != "" {
+			return nil
+		}
+		u.Board.SetWaiting(waitingFor)
+		if err := session.Sleep(ctx, agentBusyInterval); err != nil {
+			return err
+		}
+	}
+}
+
+// VersionInstaller installs the Kubernetes version that a server joins with.
+type VersionInstaller struct {
+	*session.Session
+	programs seam.Programs
+	upgrades seam.Upgrades
+}
+
+// Install installs the version that the cluster runs, if the spec pins it. It fails if this server's
+// binaries cannot join the cluster. During an upgrade, a worker uses the version of the oldest API
+// server.
+func (v *VersionInstaller) Install(ctx context.Context, version string, controlPlane bool) error {
+	own := v.Cluster.Spec.Kubernetes.Version // verified by host preparation, unless there was an upgrade
+	if len(v.Cluster.Programs) > 0 {
+		var err error
+		if !controlPlane {
+			if version, err = v.oldestAPIServer(ctx, version); err != nil {
+				return err
+			}
+		}
+		if own, _, err = v.upgrades.Versions(ctx); err != nil {
+			return err
+		}
+		if pins := v.Cluster.ProgramsOf(version); own != version && len(pins) > 0 {
+			waitingFor := fmt.Sprintf("Kubernetes %s (the cluster's version) to be installed in place of %s", version, own)
+			v.Board.SetWaiting(waitingFor)
+			defer v.Board.EndWait(waitingFor)
+			return v.programs.Take(ctx, plan.Upgrade{Version: version, Pins: pins})
+		}
+	}
+	if problem := joinVersionProblem(version, own, controlPlane); problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
+
+func (v *VersionInstaller) oldestAPIServer(ctx context.Context, oldest string) (string, error) {
+	all, err := v.MemberStatuses(ctx)
+	for _, s := range all {
+		was, _ := plan.ParseVersion(oldest)
+		if is, known := plan.ParseVersion(s.Upkeep.APIServer); known && s.Role == member.ControlPlane && is.Compare(was) < 0 {
+			oldest = s.Upkeep.APIServer
+		}
+	}
+	return oldest, err
+}

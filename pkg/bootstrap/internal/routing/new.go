@@ -1,0 +1,51 @@
+package routing
+
+import (
+	"context"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// Deps are the dependencies for managing routes, Elastic IPs and Service addresses.
+type Deps struct {
+	Network  seam.Network
+	Firewall seam.Firewall
+	Speaker  seam.Speaker
+	Health   seam.Health
+	Journal  seam.Journal
+	Pods     seam.StaticPods
+	Services seam.ServiceWatch
+	Assigner seam.Assigner
+	Servers  func(context.Context) []member.Status
+	// EtcdDiverged reports whether this member's data differs from the majority's.
+	EtcdDiverged func(context.Context) bool
+}
+
+// Components are the parts of this package that the agent runs.
+type Components struct {
+	// Network manages the routes and the firewall.
+	Network *HostNetwork
+	// ElasticIPs holds the Elastic IPs while the local API server is healthy.
+	ElasticIPs *ElasticIPs
+	// Announcer manages the BGP speaker.
+	Announcer *Announcer
+	// Services selects the Service addresses that this server announces.
+	Services *ServiceWatcher
+	// Assigner assigns addresses to LoadBalancer Services.
+	Assigner *AddressAssigner
+}
+
+// New wires the components.
+func New(s *session.Session, d Deps) Components {
+	a := &Announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), lastSeen: turns.LastSeen{}}
+	return Components{
+		Network:    &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
+		ElasticIPs: &ElasticIPs{Session: s, network: d.Network, speaker: d.Speaker, announcer: a, health: d.Health, pods: d.Pods, etcdDiverged: d.EtcdDiverged},
+		Announcer:  a,
+		Services:   &ServiceWatcher{Session: s, watch: d.Services, announcer: a, network: d.Network},
+		Assigner:   &AddressAssigner{Session: s, assigner: d.Assigner},
+	}
+}

@@ -33,7 +33,7 @@ func TestBakeCommand(t *testing.T) {
 		{"identity", []string{"--root", root}, cli.Data, "", "/etc/machine-id: a machine ID"},
 		{"clean", []string{"--root", root, "--clean"}, 0, "removed /etc/machine-id\ninstalled /usr/local/bin/bootstrap\n", ""},
 		{"again", []string{"--root", root, "--clean"}, 0, "nothing changed\n", ""},
-		{"no artefacts", []string{"--root", root, "--artifacts", t.TempDir()}, cli.Failed, "", "is missing kubeadm"},
+		{"no artifacts", []string{"--root", root, "--artifacts", t.TempDir()}, cli.Failed, "", "is missing kubeadm"},
 		{"not a root", []string{"--root", t.TempDir()}, cli.Failed, "", "check that the image is mounted there"},
 	} {
 		t.Run(step.name, func(t *testing.T) {

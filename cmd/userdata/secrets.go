@@ -75,14 +75,14 @@ func (f secretFiles) fetch(ctx context.Context, s cli.Streams, dir string, from 
 
 // A store that asks a person for a PIN needs a minute; a secret has 45 bytes.
 const (
-	askPatience = 2 * time.Minute
-	maxSecret   = 64 << 10
+	askTimeout = 2 * time.Minute
+	maxSecret  = 64 << 10
 )
 
 // ask runs a command of the operator's secret store. What it prints is the secret,
 // so nothing of it is shown; what it says on stderr is for the operator.
 func ask(ctx context.Context, s cli.Streams, argv []string) ([]byte, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, askPatience, fmt.Errorf("timed out after %s", askPatience))
+	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("timed out after %s", askTimeout))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	var out bytes.Buffer

@@ -315,7 +315,7 @@ func TestBakeErrors(t *testing.T) {
 		{"no root", t.Context(), Options{Root: filepath.Join(elsewhere, "none")}, "no such file"},
 		{"not a root", t.Context(), Options{Root: t.TempDir()}, "check that the image is mounted there"},
 		{"agent is a script", t.Context(), Options{Root: newRoot(t), Agent: filepath.Join(noRunc, "etc/hostname")}, "not a Linux binary"},
-		{"artefacts lack", t.Context(), Options{Root: newRoot(t), Artifacts: lacking}, "is missing kubelet, cni/ with at least one plugin"},
+		{"missing artifacts", t.Context(), Options{Root: newRoot(t), Artifacts: lacking}, "is missing kubelet, cni/ with at least one plugin"},
 		{"no runc", t.Context(), Options{Root: noRunc, Artifacts: newArtifacts(t)}, "runc not found"},
 		{"a link leads out", t.Context(), Options{Root: outside, Agent: program(t)}, "escapes"},
 		{"canceled", canceled, Options{Root: newRoot(t), Agent: program(t)}, "canceled"},

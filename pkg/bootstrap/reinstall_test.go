@@ -21,7 +21,7 @@ func (w *world) awaitProblem(name, text string) {
 	})
 }
 
-// A server that was installed anew has its former place after ten minutes without
+// A server that was reinstalled gets its former place after ten minutes without
 // anybody's order, not earlier: the first control plane, another, a worker.
 func TestReplacesItself(t *testing.T) {
 	everyKind(t, func(t *testing.T, w *world, all []string, name string) {

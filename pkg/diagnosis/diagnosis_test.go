@@ -63,7 +63,7 @@ func TestOf(t *testing.T) {
 		{"an earlier agent is back", func(s servers) { voters(s[:2]); s[2].Health, s[2].Phase = nil, member.Ready }, true, "[etcd-degraded]", "cp3 is running but is not an etcd member"},
 		{"one is on its way in", func(s servers) { voters(s[:2]); s[2].Phase = member.Joining }, true, "[]", ""},
 		{"one etcd is down", down, true, "[etcd-degraded]", "etcd is not running on cp2"},
-		{"one joins anew", func(s servers) { down(s); s[1].Etcd = "a learner" }, true, "[etcd-degraded]", "cp2 is rejoining"},
+		{"one is rejoining", func(s servers) { down(s); s[1].Etcd = "a learner" }, true, "[etcd-degraded]", "cp2 is rejoining"},
 		{"one is being upgraded", func(s servers) { down(s); s[1].Upkeep.State = member.UpkeepRunning }, true, "[]", ""},
 		{"the directory alone", func(servers) {}, false, "[directory/directory-unavailable]", "Kubernetes is not affected"},
 		{"etcd is full", func(s servers) { s[1].Health.Etcd.Full = true }, true, "[etcd-full]", "out of space"},
@@ -94,7 +94,7 @@ func TestOf(t *testing.T) {
 		{"a rejoin, reported as a value", func(s servers) { down(s); s[1].Reported.EtcdRejoining = true }, true, "[etcd-degraded]", "cp2 is rejoining"},
 		{"the directory's processes", func(s servers) { fails(s[1:3], "directory") }, false, "[directory]", "cp2, cp3: "},
 		{"only the endpoint", func(s servers) { s[0].Phase = member.Ready; fails(s[3:], "endpoint", "dns") }, true, "[endpoint]", ""},
-		{"stopped for good", func(s servers) { s[3].Phase, s[3].Problem = member.Stopped, "why" }, true, "[stuck/stopped]", ": why"},
+		{"stopped permanently", func(s servers) { s[3].Phase, s[3].Problem = member.Stopped, "why" }, true, "[stuck/stopped]", ": why"},
 		{"a clock", func(s servers) { s[3].Time = now.Add(-time.Hour) }, true, "[clock/clock-skew]", "w1 is 1h0m0s behind cp"},
 	} {
 		var all servers

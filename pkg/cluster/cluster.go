@@ -77,10 +77,16 @@ type Spec struct {
 	SecretFrom SecretSource `yaml:"secretFrom,omitempty"`
 	Agent      AgentSource  `yaml:"agent,omitempty"`
 	Artifacts  Artifacts    `yaml:"artifacts,omitempty"`
-	Kubernetes Kubernetes   `yaml:"kubernetes"`
-	Containerd Containerd   `yaml:"containerd,omitempty"`
-	Network    Network      `yaml:"network,omitempty"`
-	Ports      Ports        `yaml:"ports,omitempty"`
+	Host       HostPolicy   `yaml:"host,omitempty"`
+	SSH        SSH          `yaml:"ssh,omitempty"`
+	Proxy      Proxy        `yaml:"proxy,omitempty"`
+	Trust      Trust        `yaml:"trust,omitempty"`
+	// Registries configures mirrors, CA certificates and credentials for container registries.
+	Registries []Registry `yaml:"registries,omitempty"`
+	Kubernetes Kubernetes `yaml:"kubernetes"`
+	Containerd Containerd `yaml:"containerd,omitempty"`
+	Network    Network    `yaml:"network,omitempty"`
+	Ports      Ports      `yaml:"ports,omitempty"`
 	// Addons are the add-ons to install. Each is applied once, in list order. Use `bootstrap
 	// apply` to change the list.
 	Addons []Addon `yaml:"addons,omitempty"`
@@ -198,17 +204,6 @@ type TimePolicy struct {
 	Require string `yaml:"require,omitempty" allowed:"auto sync peers"`
 }
 
-// AgentSource configures where servers download the agent from. If no URLs are set, the agent
-// must be included in the server image.
-type AgentSource struct {
-	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64. Any scheme
-	// that curl or wget supports is allowed, because the sha256 is verified.
-	URLs []string `yaml:"urls,omitempty"`
-	// SHA256 maps each architecture (amd64, arm64) to the agent's SHA-256 checksum, as 64 hex
-	// digits.
-	SHA256 map[string]string `yaml:"sha256,omitempty"`
-}
-
 // Kubernetes configures the cluster that kubeadm creates.
 type Kubernetes struct {
 	// Version is the full Kubernetes version, such as v1.36.3.
@@ -299,6 +294,7 @@ type Network struct {
 	// NetworkPolicies. If set to `none`, you install a pod network yourself, for example as an
 	// add-on. Cannot be changed after the cluster has formed. Default: none.
 	PodNetwork string   `yaml:"podNetwork,omitempty" allowed:"flannel calico none"`
+	Flannel    Flannel  `yaml:"flannel,omitempty"`
 	Firewall   Firewall `yaml:"firewall,omitempty"`
 }
 

@@ -112,10 +112,10 @@ func problemRows() []problemRow {
 			"11:20: spec.servers.controlPlanes: 3 control planes, but only 2 servers are expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"unknown key far from any", good, "platform: packet", "platform: packet\n  flavour: 3", []string{
-			"7:3: spec.flavour: unknown key (valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
+			"7:3: spec.flavour: unknown key (valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, host, ssh, proxy, trust, registries, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"key of another place", good, "  discovery:", "  controlPlanes: 3\n  discovery:", []string{
-			"11:3: spec.controlPlanes: unknown key (move it to spec.servers.controlPlanes; valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
+			"11:3: spec.controlPlanes: unknown key (move it to spec.servers.controlPlanes; valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, host, ssh, proxy, trust, registries, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"artefacts without a lock", full, "expect: 5", "expect: 6", []string{
 			"13:3: spec.agent.sha256: is missing (for example sha256: {amd64: …}; compute it with `sha256sum`. Without a checksum, a mirror could run arbitrary code as root on every server)",

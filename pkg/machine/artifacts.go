@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"runtime"
@@ -37,10 +36,6 @@ type artifacts struct {
 	attempts        atomic.Uint32 // at asking them
 }
 
-// mirrorTimeout is how long a mirror may take to answer a request, or to let a
-// connection be made.
-const mirrorTimeout = 30 * time.Second
-
 func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
 	a := &artifacts{joining: c.Spec.Join.CA != "", linked: make(chan struct{})}
 	mirrors := toMirrors()
@@ -60,20 +55,6 @@ func (a *artifacts) Open(sum string) (f *os.File, err error) {
 		}
 	}
 	return nil, err
-}
-
-// toMirrors is how mirrors are asked.
-func toMirrors() *http.Client {
-	return &http.Client{Transport: &http.Transport{
-		// The unit's environment is where an operator sets a proxy.
-		Proxy:                 http.ProxyFromEnvironment,
-		DialContext:           (&net.Dialer{Timeout: mirrorTimeout}).DialContext,
-		TLSHandshakeTimeout:   mirrorTimeout,
-		ResponseHeaderTimeout: mirrorTimeout,
-		DisableCompression:    true, // a digest is of the file as it lies there
-		MaxIdleConnsPerHost:   2,
-		IdleConnTimeout:       time.Minute,
-	}}
 }
 
 // link lets other servers be asked, once this one has a certificate of theirs.

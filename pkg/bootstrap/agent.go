@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
@@ -68,7 +68,7 @@ type Agent struct {
 	membership membership.Components
 	formation  formation.Components
 	upkeep     upkeep.Components
-	recovery   recovery.Components
+	restore    etcdrestore.Components
 	status     status.Components
 }
 
@@ -86,7 +86,7 @@ func New(m Machine) *Agent {
 
 	// These two refer to features that are constructed further down.
 	servers := func(ctx context.Context) []member.Status { return a.status.Reporter.Servers(ctx) }
-	etcdDiverged := func(ctx context.Context) bool { return a.recovery.Repair.Diverged(ctx) }
+	etcdDiverged := func(ctx context.Context) bool { return a.restore.Repair.Diverged(ctx) }
 
 	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
 	a.rollout = rollout.New(s, rollout.Deps{
@@ -106,14 +106,14 @@ func New(m Machine) *Agent {
 		Turns: a.turns, Servers: servers, SuspendIPs: a.routing.ElasticIPs.Suspend, AgentOnTrial: a.rollout.Agent.OnTrial,
 	})
 	applier := apply.New(s, apply.Deps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.Spec, Servers: servers})
-	a.recovery = recovery.New(s, recovery.Deps{
+	a.restore = etcdrestore.New(s, etcdrestore.Deps{
 		Restorer: host.Restorer, Etcd: host.Etcd, Journal: m.Journal, Encryption: m.Encryption, Revisions: m.Revisions,
 		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install,
 	})
 	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
 		Speaker: a.routing.Announcer, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
-		JoinPolicy: a.membership.Policy.Status, RestoreProblem: a.recovery.Roster.Problem,
+		JoinPolicy: a.membership.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
 		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired,
 	})
 	a.server = newServer(a, applier)

@@ -3,8 +3,8 @@ package bootstrap
 import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
@@ -102,7 +102,7 @@ const (
 	StepSealed       = session.StepSealed
 	StepLeaving      = membership.StepLeaving
 	StepLeft         = membership.StepLeft
-	StepRebuild      = recovery.StepRebuild
+	StepRebuild      = etcdrestore.StepRebuild
 )
 
 // Orders for [Server.Leaving].
@@ -125,14 +125,14 @@ var ErrInvalid = apply.ErrInvalid
 func Permanent(err error) error { return session.Permanent(err) }
 
 // StepLife is the journal step that records that this server no longer uses data from before a restore.
-func StepLife(l election.Life) string { return recovery.StepLife(l) }
+func StepLife(l election.Life) string { return etcdrestore.StepLife(l) }
 
 // StepLifeDone is the journal step that records that this server has finished its part of a restore.
-func StepLifeDone(l election.Life) string { return recovery.StepLifeDone(l) }
+func StepLifeDone(l election.Life) string { return etcdrestore.StepLifeDone(l) }
 
 // Informants returns the peers to ask whether a restore was decided.
 func Informants(members []member.Record, inSight []Peer, self string, controlPlane bool) []agent.Peer {
-	return recovery.Informants(members, inSight, self, controlPlane)
+	return etcdrestore.Informants(members, inSight, self, controlPlane)
 }
 
 // MergeSnapshots lists each snapshot once, newest first, with the servers that store it.

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
@@ -125,14 +125,14 @@ func TestRestoreReconciles(t *testing.T) {
 func TestRewoundConfigurationIsRepaired(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.runs("v1.36.8", "")
-		if pass(2 * recovery.ReconcileInterval); w.stored().Version != "v1.36.8" {
+		if pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.36.8" {
 			t.Error("without an order, the version may be an operator's downgrade in progress")
 		}
 		w.runs("v1.37.0", "")
 		w.order("v1.37.1")
 		w.does(allUpgraded)
 		w.runs("v1.37.0", "")
-		if pass(2 * recovery.ReconcileInterval); w.stored().Version != "v1.37.1" {
+		if pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.37.1" {
 			t.Errorf("kubeadm-config has %+v", w.stored())
 		}
 	})
@@ -164,7 +164,7 @@ func TestRestoreOnNewServer(t *testing.T) {
 // An agent that restarts during a restore may reach the API server before its fence has started.
 func TestHandOverWaitsForTheDecree(t *testing.T) {
 	inVault(t, 1, false, func(t *testing.T, w *world, _ []string) {
-		early := *w.named("cp1").agent().recovery.Rebuilder
+		early := *w.named("cp1").agent().restore.Rebuilder
 		early.Session = &session.Session{Self: early.Self, Fabric: early.Fabric, Directory: early.Directory, Registration: early.Registration, Fence: &session.Fence{}}
 		err := early.HandOver(t.Context(), election.Life{Number: 1})
 		if lease, _, _ := early.Directory.Authority.Lease(t.Context()); err == nil || lease.CAHash == "" {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -111,7 +111,7 @@ func TestUndecidedOrderEnds(t *testing.T) {
 		if w.awaitCause("cp1", "etcd is stopped for a restore request"); w.hasDone("order cp1") == nil {
 			t.Error("it ended an order that may be under way")
 		}
-		w.eventually(recovery.OrderTimeout+time.Minute, "the end", func() error {
+		w.eventually(etcdrestore.OrderTimeout+time.Minute, "the end", func() error {
 			if done, doing := w.named("cp1").agent().server.Restoring(); !done || doing != "" {
 				return errors.New(doing)
 			}
@@ -150,7 +150,7 @@ func TestOtherDataIsMovedAside(t *testing.T) {
 func TestRestoredRecords(t *testing.T) {
 	known := []member.Record{{Inst: "1", Name: "cp1"}, {Inst: "2", Name: "w1", Removed: true}, {Inst: "2", Name: "w1"}, {Inst: "3", Name: "w2"}, {Inst: "3", Name: "w2", Removed: true}, {Inst: "4", Name: "w3"}}
 	var stay []string
-	for _, r := range recovery.RestoredRecords(known, member.Record{Inst: "5", Name: "cp4"}, "1") {
+	for _, r := range etcdrestore.RestoredRecords(known, member.Record{Inst: "5", Name: "cp4"}, "1") {
 		if !r.Removed {
 			stay = append(stay, r.Name)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/encryption"
 	"github.com/mustermetal/muster/pkg/member"
@@ -38,7 +38,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 			inVault(t, 3, true, func(t *testing.T, w *world, _ []string) {
 				life := election.Life{Number: 1, Inst: w.named("cp1").inst, Name: "cp1"}
 				cp3, etcd := w.named("cp3").agent(), &etcdAt{revision: life.Revision()}
-				l := recovery.New(cp3.session, recovery.Deps{Restorer: cp3.Upkeep.Restorer, Encryption: cp3.Encryption, Etcd: etcd}).Controller
+				l := etcdrestore.New(cp3.session, etcdrestore.Deps{Restorer: cp3.Upkeep.Restorer, Encryption: cp3.Encryption, Etcd: etcd}).Controller
 				for _, off := range row.off {
 					w.powerOff(off)
 				}
@@ -62,7 +62,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				}
 				l.Publish(doing, err)
 				etcd.revision = 0 // it restarts meanwhile
-				pass(recovery.KeysTimeout)
+				pass(etcdrestore.KeysTimeout)
 				if doing, err := l.Rejoin(t.Context(), life); doing.Pending {
 					t.Errorf("it still waits: %+v, %v", doing, err)
 				}

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/recovery"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
@@ -272,7 +272,7 @@ func (w *world) survive(d disaster, planes []string) {
 	if d.newServer {
 		select {
 		case err := <-s.done:
-			if !errors.Is(err, recovery.ErrAdopted) {
+			if !errors.Is(err, etcdrestore.ErrAdopted) {
 				s.stop = nil
 				w.t.Fatalf("the agent of the new server ended with %v", err)
 			}

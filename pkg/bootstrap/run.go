@@ -76,8 +76,8 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 	background(a.formation.Voter.WatchPeers)
 	background(a.rollout.Agent.Run)
 	background(a.membership.ScaleDown.Run)
-	background(a.recovery.Roster.Run)
-	background(a.recovery.Controller.Run)
+	background(a.restore.Roster.Run)
+	background(a.restore.Controller.Run)
 	background(a.status.Monitor.RecordTimeline)
 	if !a.session.Joining() {
 		background(a.formation.Fitness.Run)
@@ -160,7 +160,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 
 // becomeNode blocks until this server has initialised or joined the cluster.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if _, restores := a.recovery.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
+	if _, restores := a.restore.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
 		// An agent upgrade needs its systemd unit, which host preparation installs.
 		if err := a.session.Preparation.Await(ctx); err != nil {
 			return err
@@ -177,12 +177,12 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	}
 	a.routing.ElasticIPs.Go(func() { a.routing.ElasticIPs.Run(ctx) })
 	a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
-	work.Go(func() error { return a.recovery.Repair.Run(ctx, d) })
+	work.Go(func() error { return a.restore.Repair.Run(ctx, d) })
 	var err error
 	if d.Mine {
 		work.Go(func() error { return a.formation.Node.RecordSealed(ctx) })
 		err = a.formation.Node.Init(ctx, d)
-	} else if err = a.recovery.Rebuilder.Build(ctx); err == nil {
+	} else if err = a.restore.Rebuilder.Build(ctx); err == nil {
 		err = a.formation.Node.JoinControlPlane(ctx, work, d)
 	}
 	if err == nil {

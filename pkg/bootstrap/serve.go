@@ -50,7 +50,7 @@ func newServer(a *Agent, applier applyHandler) *Server {
 		snapshotHandler:   a.upkeep.Snapshots,
 		encryptionHandler: a.upkeep.Encryption,
 		applyHandler:      applier,
-		restoreHandler:    a.recovery.Controller,
+		restoreHandler:    a.restore.Controller,
 		statusHandler:     a.status.Reporter,
 		monitorHandler:    a.status.Monitor,
 	}

@@ -1,4 +1,4 @@
-package recovery
+package etcdrestore
 
 import (
 	"context"

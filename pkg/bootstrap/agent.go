@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
@@ -65,6 +66,7 @@ type Agent struct {
 	turns      turns.Components
 	rollout    rollout.Components
 	routing    routing.Components
+	elasticIPs *elasticip.Holder
 	membership membership.Components
 	formation  formation.Components
 	upkeep     upkeep.Components
@@ -93,17 +95,20 @@ func New(m Machine) *Agent {
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
 	})
 	a.routing = routing.New(s, routing.Deps{
-		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Health: m.Health, Journal: m.Journal,
-		Pods: k, Services: k, Assigner: m.Assigner, Servers: servers, EtcdDiverged: etcdDiverged,
+		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Journal: m.Journal,
+		Pods: k, Services: k, Assigner: m.Assigner, Servers: servers,
+	})
+	a.elasticIPs = elasticip.New(s, elasticip.Deps{
+		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, EtcdDiverged: etcdDiverged,
 	})
 	a.membership = membership.New(s, membership.Deps{
 		Journal: m.Journal, TPM: m.TPM, Etcd: k, Nodes: k, Join: k, Kubeadm: k,
-		Addresses: a.routing.ElasticIPs, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
+		Addresses: a.elasticIPs, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 	})
 	a.formation = formation.New(s, formation.Deps{Journal: m.Journal, CAs: k, Kubeadm: k, Etcd: k, Version: a.rollout.Version.Install, Servers: servers})
 	a.upkeep = upkeep.New(s, upkeep.Deps{
 		Host: host, Certificates: m.Certificates, CAs: k, Names: k, Encryption: m.Encryption, Revisions: m.Revisions, Health: k,
-		Turns: a.turns, Servers: servers, SuspendIPs: a.routing.ElasticIPs.Suspend, AgentOnTrial: a.rollout.Agent.OnTrial,
+		Turns: a.turns, Servers: servers, SuspendIPs: a.elasticIPs.Suspend, AgentOnTrial: a.rollout.Agent.OnTrial,
 	})
 	applier := apply.New(s, apply.Deps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.Spec, Servers: servers})
 	a.restore = etcdrestore.New(s, etcdrestore.Deps{

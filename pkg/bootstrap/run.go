@@ -31,7 +31,7 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 		return err
 	})
 	err := work.Wait()
-	a.routing.ElasticIPs.Wait()
+	a.elasticIPs.Wait()
 	if err != nil && ctx.Err() == nil || err != nil && !errors.Is(err, context.Canceled) {
 		return err
 	}
@@ -139,9 +139,9 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 	if err == nil {
 		controlPlane := d.Mine || role == member.ControlPlane
 		if !controlPlane {
-			a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, false) })
+			a.elasticIPs.Go(func() { a.routing.Announcer.Run(ctx, false) })
 		}
-		a.routing.ElasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
+		a.elasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
 		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
 		work.Go(func() error { return a.upkeep.Certificates.Run(ctx, d, role) })
 		work.Go(func() error { return a.upkeep.Scheduler.Run(ctx) })
@@ -175,8 +175,8 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	if err := a.rollout.Follower.FetchFullSpec(ctx, d); err != nil {
 		return err
 	}
-	a.routing.ElasticIPs.Go(func() { a.routing.ElasticIPs.Run(ctx) })
-	a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
+	a.elasticIPs.Go(func() { a.elasticIPs.Run(ctx) })
+	a.elasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
 	work.Go(func() error { return a.restore.Repair.Run(ctx, d) })
 	var err error
 	if d.Mine {
@@ -216,7 +216,7 @@ func (a *Agent) applyAddons(ctx context.Context, first bool) error {
 func (a *Agent) startNetwork(ctx context.Context, superseded bool) error {
 	leaving := a.Journal.Done(StepLeaving)
 	if leaving {
-		if err := a.session.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", a.routing.ElasticIPs.Withdraw); err != nil {
+		if err := a.session.Board.WaitFor(ctx, "the Elastic IPs to be withdrawn", a.elasticIPs.Withdraw); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/election"
@@ -177,10 +177,10 @@ func TestElasticIPs(t *testing.T) {
 			s.health = make(chan bool)
 			a := quiet(Machine{Cluster: w.cluster, Network: n, Speaker: n, Health: s})
 			a.session.Self.Device = s.device
-			a.routing = routing.New(a.session, routing.Deps{Network: n, Speaker: n, Health: s, EtcdDiverged: func(context.Context) bool { return tt.want == nil }})
+			a.elasticIPs = elasticip.New(a.session, elasticip.Deps{Network: n, Speaker: n, Health: s, EtcdDiverged: func(context.Context) bool { return tt.want == nil }})
 			ctx, stop := context.WithCancel(t.Context())
 			done := make(chan struct{})
-			go func() { defer close(done); a.routing.ElasticIPs.Run(ctx) }()
+			go func() { defer close(done); a.elasticIPs.Run(ctx) }()
 			for _, healthy := range tt.healthy {
 				s.health <- healthy
 				time.Sleep(4*WithdrawHead + WithdrawHead/2) // virtual: two attempts, each after the withdrawal's head start
@@ -264,8 +264,8 @@ func TestKubeVIPInPlaceOfTheSpeaker(t *testing.T) {
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				a.routing.ElasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
-				a.routing.ElasticIPs.Run(ctx)
+				a.elasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
+				a.elasticIPs.Run(ctx)
 			}()
 			s.health <- tt.healthy
 			time.Sleep(time.Second) // virtual
@@ -313,7 +313,7 @@ func TestStrictFilterIsInTheJournal(t *testing.T) {
 		a.session.Self.Device, a.session.Self.Node.Private = s.device, s.address
 		ctx, stop := context.WithCancel(t.Context())
 		done := make(chan error, 1)
-		go func() { a.routing.ElasticIPs.Run(ctx); done <- nil }()
+		go func() { a.elasticIPs.Run(ctx); done <- nil }()
 		for _, filter := range []string{"", strict, strict, "", strict} {
 			s.filter = filter
 			s.health <- true

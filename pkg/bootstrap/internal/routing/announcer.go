@@ -17,6 +17,10 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
+// WithdrawHead is the withdrawal delay: the time that routers get to stop sending traffic before an
+// address is removed. In measurements, a withdrawal reaches the router's table within 100 ms.
+const WithdrawHead = 200 * time.Millisecond
+
 // Announcer manages this server's BGP speaker and its plan. Routers accept only one session per
 // server, so Elastic IPs and Services share the speaker.
 type Announcer struct {

@@ -9,27 +9,22 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Deps are the dependencies for managing routes, Elastic IPs and Service addresses.
+// Deps are the dependencies for managing routes and Service addresses.
 type Deps struct {
 	Network  seam.Network
 	Firewall seam.Firewall
 	Speaker  seam.Speaker
-	Health   seam.Health
 	Journal  seam.Journal
 	Pods     seam.StaticPods
 	Services seam.ServiceWatch
 	Assigner seam.Assigner
 	Servers  func(context.Context) []member.Status
-	// EtcdDiverged reports whether this member's data differs from the majority's.
-	EtcdDiverged func(context.Context) bool
 }
 
 // Components are the parts of this package that the agent runs.
 type Components struct {
 	// Network manages the routes and the firewall.
 	Network *HostNetwork
-	// ElasticIPs holds the Elastic IPs while the local API server is healthy.
-	ElasticIPs *ElasticIPs
 	// Announcer manages the BGP speaker.
 	Announcer *Announcer
 	// Services selects the Service addresses that this server announces.
@@ -42,10 +37,9 @@ type Components struct {
 func New(s *session.Session, d Deps) Components {
 	a := &Announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), lastSeen: turns.LastSeen{}}
 	return Components{
-		Network:    &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
-		ElasticIPs: &ElasticIPs{Session: s, network: d.Network, speaker: d.Speaker, announcer: a, health: d.Health, pods: d.Pods, etcdDiverged: d.EtcdDiverged},
-		Announcer:  a,
-		Services:   &ServiceWatcher{Session: s, watch: d.Services, announcer: a, network: d.Network},
-		Assigner:   &AddressAssigner{Session: s, assigner: d.Assigner},
+		Network:   &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
+		Announcer: a,
+		Services:  &ServiceWatcher{Session: s, watch: d.Services, announcer: a, network: d.Network},
+		Assigner:  &AddressAssigner{Session: s, assigner: d.Assigner},
 	}
 }

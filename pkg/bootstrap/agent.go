@@ -9,6 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
@@ -67,6 +68,7 @@ type Agent struct {
 	rollout    rollout.Components
 	routing    routing.Components
 	elasticIPs *elasticip.Holder
+	joinPolicy joinpolicy.Components
 	membership membership.Components
 	formation  formation.Components
 	upkeep     upkeep.Components
@@ -101,8 +103,9 @@ func New(m Machine) *Agent {
 	a.elasticIPs = elasticip.New(s, elasticip.Deps{
 		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, EtcdDiverged: etcdDiverged,
 	})
+	a.joinPolicy = joinpolicy.New(s, joinpolicy.Deps{TPM: m.TPM})
 	a.membership = membership.New(s, membership.Deps{
-		Journal: m.Journal, TPM: m.TPM, Etcd: k, Nodes: k, Join: k, Kubeadm: k,
+		Journal: m.Journal, Policy: a.joinPolicy.Policy, Etcd: k, Nodes: k, Join: k, Kubeadm: k,
 		Addresses: a.elasticIPs, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 	})
 	a.formation = formation.New(s, formation.Deps{Journal: m.Journal, CAs: k, Kubeadm: k, Etcd: k, Version: a.rollout.Version.Install, Servers: servers})
@@ -118,7 +121,7 @@ func New(m Machine) *Agent {
 	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
 		Speaker: a.routing.Announcer, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
-		JoinPolicy: a.membership.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
+		JoinPolicy: a.joinPolicy.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
 		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired,
 	})
 	a.server = newServer(a, applier)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/door"
 	"github.com/mustermetal/muster/pkg/election"
@@ -206,7 +206,7 @@ func TestReinstalledBehindTheDoor(t *testing.T) {
 			}
 			behindDoor(t, 3, 1, before, func(t *testing.T, w *world, on []string) {
 				name := on[slices.IndexFunc(on, func(n string) bool { return strings.HasPrefix(n, c.name) && n != w.inits[0] })]
-				pass(membership.KeySyncInterval)
+				pass(joinpolicy.KeySyncInterval)
 				w.powerOff(name)
 				w.reborn(name)
 				s := w.named(name)
@@ -269,10 +269,10 @@ func TestKnocksCostNothing(t *testing.T) {
 			}
 		}
 		knocks := w.status("cp1").Door.Knocks
-		if reads := w.book.reads - before; reads > 1 || len(w.bound) != 1 || len(knocks) != membership.MaxJoinRequests || strings.Contains(knocks[0].Name, "\x1b") {
+		if reads := w.book.reads - before; reads > 1 || len(w.bound) != 1 || len(knocks) != joinpolicy.MaxJoinRequests || strings.Contains(knocks[0].Name, "\x1b") {
 			t.Errorf("%d reads, %d keys, %d knocks, the first %q", reads, len(w.bound), len(knocks), knocks[0].Name)
 		}
-		if pass(2 * membership.RequestTTL); len(w.status("cp1").Door.Knocks) > 0 {
+		if pass(2 * joinpolicy.RequestTTL); len(w.status("cp1").Door.Knocks) > 0 {
 			t.Error("those that have gone are still listed")
 		}
 	})
@@ -309,7 +309,7 @@ func TestRotateAgentCA(t *testing.T) {
 		}
 		w.boot("cp3")
 		w.formed(2*time.Minute, "cp3")
-		if _, err := w.named("w1").server().RotateAgentCA(t.Context(), true); !errors.Is(err, membership.ErrOnWorker) {
+		if _, err := w.named("w1").server().RotateAgentCA(t.Context(), true); !errors.Is(err, joinpolicy.ErrOnWorker) {
 			t.Errorf("on a worker: %v", err)
 		}
 		for _, want := range []error{nil, agent.ErrRefused} {
@@ -321,7 +321,7 @@ func TestRotateAgentCA(t *testing.T) {
 		if _, err := server.Replace(t.Context(), true, "w2"); err != nil {
 			t.Fatal(err)
 		}
-		if pass(membership.KeySyncInterval + membership.MaxViewAge); w.named("w1").keys.refuses() != 1 {
+		if pass(joinpolicy.KeySyncInterval + joinpolicy.MaxViewAge); w.named("w1").keys.refuses() != 1 {
 			t.Error("the worker has not heard that w2 was removed")
 		}
 	})

@@ -113,7 +113,7 @@ func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d elect
 	if err != nil {
 		return err
 	}
-	work.Go(func() error { return a.membership.Keys.Run(memberCtx) })
+	work.Go(func() error { return a.joinPolicy.Keys.Run(memberCtx) })
 	if err := a.runNode(memberCtx, work, d, role); err != nil || ctx.Err() != nil {
 		return err
 	}

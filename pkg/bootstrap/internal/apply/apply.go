@@ -10,6 +10,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
@@ -87,7 +88,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	}
 	if r.Refused == "" {
 		var next []string
-		r.Refused, next = membership.PolicyChange(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return a.planner.servers(ctx) })
+		r.Refused, next = joinpolicy.Change(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return a.planner.servers(ctx) })
 		r.Next = append(r.Next, next...)
 	}
 	if r.Refused == "" {

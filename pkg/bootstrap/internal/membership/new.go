@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
@@ -15,7 +16,7 @@ import (
 // Deps are the dependencies for admitting and removing servers.
 type Deps struct {
 	Journal   seam.Journal
-	TPM       seam.TPM
+	Policy    *joinpolicy.Policy
 	Etcd      seam.Etcd
 	Nodes     memberNodes
 	Join      joinAPI
@@ -53,14 +54,10 @@ type addressWithdrawer interface {
 
 // Components are the parts of this package that the agent runs or serves.
 type Components struct {
-	// Policy enforces the join policy and distributes the members' keys.
-	Policy *JoinPolicy
 	// Roles enrols other servers and assigns their roles.
 	Roles *RoleServer
 	// Joins grants the join turn, and issues CA keys and bootstrap tokens.
 	Joins *JoinServer
-	// Keys synchronises and rotates the members' keys.
-	Keys *KeyManager
 	// Removals removes and replaces other members.
 	Removals *Remover
 	// Leaver removes this server from the cluster.
@@ -73,15 +70,12 @@ type Components struct {
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
-	policy := &JoinPolicy{Session: s, tpm: d.TPM}
 	remover := &Remover{Session: s, etcd: d.Etcd, nodes: d.Nodes}
 	leaver := &Leaver{Session: s, journal: d.Journal, kubeadm: d.Kubeadm, removals: remover, ips: d.Addresses, ordered: make(chan struct{})}
 	leaver.order = sync.OnceFunc(func() { close(leaver.ordered) })
 	return Components{
-		Policy:    policy,
-		Roles:     &RoleServer{Session: s, nodes: d.Nodes, removals: remover, policy: policy},
+		Roles:     &RoleServer{Session: s, nodes: d.Nodes, removals: remover, policy: d.Policy},
 		Joins:     &JoinServer{Session: s, etcd: d.Etcd, nodes: d.Nodes, kubernetes: d.Join},
-		Keys:      &KeyManager{Session: s, policy: policy, rotationStarted: make(chan struct{}, 1)},
 		Removals:  remover,
 		Leaver:    leaver,
 		ScaleDown: &ScaleDown{Session: s, journal: d.Journal, spec: d.Spec, leaver: leaver, upkeep: d.Upkeep, drainer: drain.New(s, d.Upkeep)},

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
@@ -22,7 +23,7 @@ type RoleServer struct {
 	*session.Session
 	nodes    memberNodes
 	removals *Remover
-	policy   *JoinPolicy
+	policy   *joinpolicy.Policy
 	surplus  surplus // servers that are waiting for approval
 	claims   claimOrder
 }
@@ -42,7 +43,7 @@ func (s *RoleServer) Enrol(ctx context.Context, from agent.Caller, request agent
 	if err != nil {
 		return agent.Enrolment{}, err
 	}
-	if challenge, err := s.policy.enrol(ctx, from, key, request.Knock); err != nil || challenge != nil {
+	if challenge, err := s.policy.Enrol(ctx, from, key, request.Knock); err != nil || challenge != nil {
 		return agent.Enrolment{Challenge: challenge}, err
 	}
 	if err := s.bindKey(ctx, d, from, key); err != nil {
@@ -75,7 +76,7 @@ func (s *RoleServer) ClaimRole(ctx context.Context, from agent.Caller, r agent.R
 	if err != nil {
 		return agent.RoleReply{}, err
 	}
-	admitted, err := s.policy.claim(ctx, from, r)
+	admitted, err := s.policy.Claim(ctx, from, r)
 	if err == nil {
 		err = s.checkName(ctx, db, from, r)
 	}

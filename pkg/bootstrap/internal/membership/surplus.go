@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/member"
 )
-
-// RequestTTL is how long a server that is waiting for approval stays listed after its last request.
-// Such a server retries every few seconds.
-const RequestTTL = time.Minute
 
 // surplus tracks the servers whose role claims exceed the expected number of servers.
 type surplus struct {
@@ -48,7 +45,7 @@ func (s *surplus) waiting(now time.Time) map[string]surplusClaim {
 	defer s.mu.Unlock()
 	out := map[string]surplusClaim{}
 	for hw, a := range s.claims {
-		if now.Sub(a.at) <= RequestTTL {
+		if now.Sub(a.at) <= joinpolicy.RequestTTL {
 			out[hw] = a
 		}
 	}
@@ -69,9 +66,9 @@ func (s *RoleServer) SurplusProblems() []string {
 // yes is set.
 func (s *RoleServer) ApproveServer(ctx context.Context, yes bool, hw string) ([]string, error) {
 	if s.Board.Read().Role == member.Worker {
-		return nil, ErrOnWorker
+		return nil, joinpolicy.ErrOnWorker
 	}
-	if v, err := s.policy.view(ctx, MaxViewAge); err == nil && v.closed {
+	if s.policy.IsClosed(ctx) {
 		return nil, fmt.Errorf("%w: cannot approve a hardware ID while the join policy is closed, because IDs can be forged; approve the fingerprint that bootstrap status shows on the waiting server", agent.ErrRefused)
 	}
 	rows, err := s.Directory.Members(ctx)

@@ -1,4 +1,4 @@
-package membership
+package joinpolicy
 
 import (
 	"context"
@@ -23,7 +23,7 @@ const fastKeySyncInterval, KeySyncInterval = 2 * time.Second, time.Minute
 // also drives key changes from one step to the next.
 type KeyManager struct {
 	*session.Session
-	policy          *JoinPolicy
+	policy          *Policy
 	rotationStarted chan struct{}
 	revoked         string // digest of the last stored revocation list
 

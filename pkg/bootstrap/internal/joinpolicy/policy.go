@@ -1,4 +1,4 @@
-package membership
+package joinpolicy
 
 import (
 	"context"
@@ -22,9 +22,9 @@ import (
 	"github.com/mustermetal/muster/pkg/metrics"
 )
 
-// JoinPolicy decides which servers may join when the spec closes the join policy, and distributes keys
+// Policy decides which servers may join when the spec closes the join policy, and distributes keys
 // to members.
-type JoinPolicy struct {
+type Policy struct {
 	*session.Session
 	tpm      seam.TPM
 	requests joinRequests
@@ -55,7 +55,7 @@ func (v *policyView) keys(own member.KeyState) door.Keys {
 
 // view returns a snapshot that is no older than age. It uses the spec in the directory, because this
 // server's cluster file may predate the current join policy.
-func (p *JoinPolicy) view(ctx context.Context, age time.Duration) (*policyView, error) {
+func (p *Policy) view(ctx context.Context, age time.Duration) (*policyView, error) {
 	db, err := p.Directory.Open()
 	if err != nil {
 		return nil, err
@@ -96,9 +96,15 @@ func (p *JoinPolicy) view(ctx context.Context, age time.Duration) (*policyView, 
 	return &v, nil
 }
 
+// IsClosed reports whether the join policy is known to be closed.
+func (p *Policy) IsClosed(ctx context.Context) bool {
+	v, err := p.view(ctx, MaxViewAge)
+	return err == nil && v.closed
+}
+
 // admit records a server's admission, or returns the reason why it is not admitted. The verdict is
 // empty if the join policy is open or the server is already a member.
-func (p *JoinPolicy) admit(ctx context.Context, k door.Knock, age time.Duration) (door.Verdict, error) {
+func (p *Policy) admit(ctx context.Context, k door.Knock, age time.Duration) (door.Verdict, error) {
 	if p.Fence.Decree().Phase != election.PhaseSealed {
 		if p.Fabric.Keys.State().Closed {
 			return door.Verdict{}, fmt.Errorf("this server has no record yet that the cluster has formed: %w", agent.ErrNotReady)
@@ -137,9 +143,9 @@ func (p *JoinPolicy) admit(ctx context.Context, k door.Knock, age time.Duration)
 	return verdict, fmt.Errorf("%w: %s; to admit it, run bootstrap approve %s on a control plane", agent.ErrUnapproved, request.Why, request.Fingerprint)
 }
 
-// enrol applies the join policy to a certificate request. If it returns a challenge, the caller must
+// Enrol applies the join policy to a certificate request. If it returns a challenge, the caller must
 // answer it first.
-func (p *JoinPolicy) enrol(ctx context.Context, from agent.Caller, key string, k agent.Knock) (challenge []byte, err error) {
+func (p *Policy) Enrol(ctx context.Context, from agent.Caller, key string, k agent.Knock) (challenge []byte, err error) {
 	verdict, err := p.admit(ctx, door.Knock{
 		Inst: from.Inst, HW: from.HW, Key: key, From: from.Address, Name: k.Name, Joining: k.Joining, Invitation: k.Invitation,
 		TPM: k.TPM.Hash(), Proven: k.Answer != nil && p.tpm.Proves(k.TPM, key, k.Answer),
@@ -150,9 +156,9 @@ func (p *JoinPolicy) enrol(ctx context.Context, from agent.Caller, key string, k
 	return p.tpm.Challenge(k.TPM, key)
 }
 
-// claim applies the join policy to a role claim. A certificate that was issued while the policy was
+// Claim applies the join policy to a role claim. A certificate that was issued while the policy was
 // still open is not sufficient.
-func (p *JoinPolicy) claim(ctx context.Context, from agent.Caller, r agent.RoleRequest) (member.Admission, error) {
+func (p *Policy) Claim(ctx context.Context, from agent.Caller, r agent.RoleRequest) (member.Admission, error) {
 	if v := p.last.Load(); v != nil && v.closed && slices.ContainsFunc(v.Records, func(m member.Record) bool {
 		return m.HW == member.UnknownHW && m.Name == r.Name && m.Address == from.Address
 	}) {
@@ -165,7 +171,7 @@ func (p *JoinPolicy) claim(ctx context.Context, from agent.Caller, r agent.RoleR
 // Keys returns the keys that a member is missing. A valid certificate is not sufficient: anyone with
 // the key of a CA that is being rotated out can issue one for any instance, but does not have that
 // instance's private key.
-func (p *JoinPolicy) Keys(ctx context.Context, from agent.Caller, r agent.KeysRequest) (reply agent.KeysReply, err error) {
+func (p *Policy) Keys(ctx context.Context, from agent.Caller, r agent.KeysRequest) (reply agent.KeysReply, err error) {
 	v, err := p.view(ctx, MaxViewAge)
 	if err == nil && !slices.ContainsFunc(v.Records, func(m member.Record) bool { return m.Inst == from.Inst }) {
 		v, err = p.view(ctx, 0) // the caller may have only just received its role
@@ -225,7 +231,7 @@ func digest(revoked []member.Revoked) string {
 const maxListedAdmissions = 64
 
 // Status returns the last known state of the join policy, without reading the directory.
-func (p *JoinPolicy) Status() *member.DoorStatus {
+func (p *Policy) Status() *member.DoorStatus {
 	out := &member.DoorStatus{Keys: p.Fabric.Keys.State()}
 	v := p.last.Load()
 	if v == nil {
@@ -249,7 +255,7 @@ func (p *JoinPolicy) Status() *member.DoorStatus {
 }
 
 // ApproveKey describes the approval of the server with this fingerprint, and records it if yes is set.
-func (p *JoinPolicy) ApproveKey(ctx context.Context, yes bool, fingerprint string) ([]string, error) {
+func (p *Policy) ApproveKey(ctx context.Context, yes bool, fingerprint string) ([]string, error) {
 	if p.Board.Read().Role == member.Worker {
 		return nil, ErrOnWorker
 	}
@@ -287,9 +293,9 @@ func (p *JoinPolicy) ApproveKey(ctx context.Context, yes bool, fingerprint strin
 // ErrOnWorker is returned when a command that needs the directory is run on a worker.
 var ErrOnWorker = fmt.Errorf("%w: this server is a worker and has no directory: run the command on a control plane", agent.ErrRefused)
 
-// PolicyChange describes the effect of opening or closing the join policy, or returns the reason why
+// Change describes the effect of opening or closing the join policy, or returns the reason why
 // the change is refused.
-func PolicyChange(was, is cluster.Enrol, servers func() []member.Status) (refused string, next []string) {
+func Change(was, is cluster.Enrol, servers func() []member.Status) (refused string, next []string) {
 	switch {
 	case was.By == is.By:
 		return "", nil

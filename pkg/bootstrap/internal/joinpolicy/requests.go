@@ -1,4 +1,4 @@
-package membership
+package joinpolicy
 
 import (
 	"maps"
@@ -18,6 +18,10 @@ type joinRequests struct {
 	last   map[netip.Addr]time.Time
 	logged time.Time
 }
+
+// RequestTTL is how long a server that is waiting for approval stays listed after its last request.
+// Such a server retries every few seconds.
+const RequestTTL = time.Minute
 
 // MaxJoinRequests limits how many join requests are listed. Unlisted requests can still be approved.
 const MaxJoinRequests = 64

@@ -68,7 +68,7 @@ func TestApply(t *testing.T) {
 		{"done", []string{"--yes", "--revision", "3"}, grow, nil, 0, changes + "Saved revision 4. Run bootstrap status to follow the rollout.\n", ""},
 		{"no differences", []string{"--yes"}, bootstrap.Revision{Was: 3, Is: 3, Changes: []change.Change{}}, nil, 0, "No changes from the latest revision (3).\n", ""},
 		{"refused", []string{"--yes"}, refused, nil, cli.Permission, "Changes from spec revision 3:\n" +
-			"Requires a new cluster (userdata init, for a new spec.id), or cannot be changed through the cluster file:\n  spec.servers.expect: 1 -> 3\n      they voted\n", "1 of 1 changes cannot be made"},
+			"Cannot be applied to a running cluster:\n  spec.servers.expect: 1 -> 3\n      they voted\n", "1 of 1 changes cannot be made"},
 		{"somebody else", []string{"--yes"}, bootstrap.Revision{}, fmt.Errorf("the cluster is now at revision 4: %w", agent.ErrRefused), cli.Permission, "", "the cluster is now at revision 4"},
 		{"no directory", nil, bootstrap.Revision{}, agent.ErrNotReady, cli.Unavailable, "", "not ready"},
 		{"wrong for the agent", nil, bootstrap.Revision{}, fmt.Errorf("%w: x", bootstrap.ErrInvalid), cli.Data, "", "invalid input: x"},

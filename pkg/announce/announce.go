@@ -112,7 +112,7 @@ func (a *announcer) follow(ctx context.Context, o Options, served <-chan error) 
 		case <-ctx.Done():
 			return nil
 		case err := <-served:
-			return fmt.Errorf("serve %s: %w", o.Socket, err)
+			return fmt.Errorf("serving %s: %w", o.Socket, err)
 		case <-o.Reload:
 		case <-a.asked:
 		}

@@ -80,7 +80,7 @@ func NewClient(socket string) *Client { return &Client{service.Client(socket)} }
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	var st Status
 	if err := c.ipc.Get(ctx, pathStatus, &st); err != nil {
-		return Status{}, fmt.Errorf("get the BGP speaker status: %w", err)
+		return Status{}, fmt.Errorf("getting the BGP speaker status: %w", err)
 	}
 	return st, nil
 }
@@ -91,7 +91,7 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 // restarts.
 func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) error {
 	if err := c.ipc.Post(ctx, pathWithhold, withholdRequest{Prefix: p, Withheld: withheld}, nil); err != nil {
-		return fmt.Errorf("update %s (withheld=%t) on the BGP speaker: %w", p, withheld, err)
+		return fmt.Errorf("updating %s (withheld=%t) on the BGP speaker: %w", p, withheld, err)
 	}
 	return nil
 }
@@ -100,7 +100,7 @@ func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) er
 // call returns.
 func (c *Client) Reload(ctx context.Context) error {
 	if err := c.ipc.Post(ctx, pathReload, nil, nil); err != nil {
-		return fmt.Errorf("reload the BGP speaker's plan: %w", err)
+		return fmt.Errorf("reloading the BGP speaker's plan: %w", err)
 	}
 	return nil
 }

@@ -94,13 +94,13 @@ func ask(ctx context.Context, peer plan.Peer, as uint32, id netip.Addr) (notific
 	}
 	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(peer.Address, bgp.BGP_PORT).String())
 	if err != nil {
-		return notification{}, fmt.Errorf("probe %s to find out why it rejects the session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probing router %s for the reason that it rejects the BGP session: %w", peer.Address, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	note, err := converse(conn, peer, as, id)
 	if err != nil {
-		return notification{}, fmt.Errorf("probe %s to find out why it rejects the session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probing router %s for the reason that it rejects the BGP session: %w", peer.Address, err)
 	}
 	return note, nil
 }
@@ -124,7 +124,7 @@ func dialAs(fd int, peer plan.Peer, as uint32) error {
 			ttl = multihopTTL
 		}
 		if err := unix.SetsockoptInt(fd, level, hops, ttl); err != nil {
-			return fmt.Errorf("set the TTL: %w", err)
+			return fmt.Errorf("setting the TTL: %w", err)
 		}
 	}
 	if peer.Password == "" {
@@ -132,7 +132,7 @@ func dialAs(fd int, peer plan.Peer, as uint32) error {
 	}
 	sig.Keylen = uint16(copy(sig.Key[:], peer.Password.Reveal()))
 	if err := unix.SetsockoptTCPMD5Sig(fd, unix.IPPROTO_TCP, unix.TCP_MD5SIG, &sig); err != nil {
-		return fmt.Errorf("set the MD5 password: %w", err)
+		return fmt.Errorf("setting the MD5 password: %w", err)
 	}
 	return nil
 }

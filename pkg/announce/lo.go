@@ -41,12 +41,12 @@ func watchLo(ctx context.Context, log *slog.Logger, report func(map[netip.Prefix
 func followLo(ctx context.Context, report func(map[netip.Prefix]bool)) error {
 	s, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR)
 	if err != nil {
-		return fmt.Errorf("subscribe to address events: %w", err)
+		return fmt.Errorf("subscribing to address events: %w", err)
 	}
 	defer context.AfterFunc(ctx, s.Close)()
 	defer s.Close()
 	if err := s.SetReceiveTimeout(&unix.Timeval{Sec: int64(loResync / time.Second)}); err != nil {
-		return fmt.Errorf("subscribe to address events: %w", err)
+		return fmt.Errorf("subscribing to address events: %w", err)
 	}
 	for {
 		have, err := loAddresses()
@@ -56,7 +56,7 @@ func followLo(ctx context.Context, report func(map[netip.Prefix]bool)) error {
 		report(have)
 		// Only that something changed counts; EAGAIN is the time for a resync.
 		if _, _, err := s.Receive(); err != nil && !errors.Is(err, unix.EAGAIN) {
-			return fmt.Errorf("receive address events: %w", err)
+			return fmt.Errorf("receiving address events: %w", err)
 		}
 	}
 }
@@ -65,11 +65,11 @@ func followLo(ctx context.Context, report func(map[netip.Prefix]bool)) error {
 func loAddresses() (map[netip.Prefix]bool, error) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
-		return nil, fmt.Errorf("find lo: %w", err)
+		return nil, fmt.Errorf("finding lo: %w", err)
 	}
 	list, err := netlink.AddrList(lo, netlink.FAMILY_ALL)
 	if err != nil {
-		return nil, fmt.Errorf("list addresses on lo: %w", err)
+		return nil, fmt.Errorf("listing addresses on lo: %w", err)
 	}
 	have := make(map[netip.Prefix]bool, len(list))
 	for _, a := range list {

@@ -25,11 +25,11 @@ func readMD5Counters() (md5Counters, error) {
 	const path = "/proc/net/netstat"
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return md5Counters{}, fmt.Errorf("read the kernel's TCP counters: %w", err)
+		return md5Counters{}, fmt.Errorf("reading the kernel's TCP counters: %w", err)
 	}
 	c, err := parseMD5Counters(string(b))
 	if err != nil {
-		return c, fmt.Errorf("read the kernel's TCP counters from %s: %w", path, err)
+		return c, fmt.Errorf("reading the kernel's TCP counters from %s: %w", path, err)
 	}
 	return c, nil
 }

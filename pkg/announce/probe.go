@@ -173,11 +173,11 @@ func (p *Prober) load() error {
 	}
 	pem, err := os.ReadFile(p.caFile)
 	if err != nil {
-		return fmt.Errorf("read the cluster CA: %w", err)
+		return fmt.Errorf("reading the cluster CA: %w", err)
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("read the cluster CA: no PEM certificate found in %s", p.caFile)
+		return fmt.Errorf("reading the cluster CA: no PEM certificate found in %s", p.caFile)
 	}
 	p.Close()
 	p.client = &http.Client{Transport: &http.Transport{

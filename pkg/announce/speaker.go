@@ -69,18 +69,18 @@ func (s *speaker) configure(ctx context.Context, p plan.Announcement, log *slog.
 		},
 	}})
 	if err != nil {
-		return fmt.Errorf("start BGP with AS %d and router ID %s: %w", p.AS, p.RouterID, err)
+		return fmt.Errorf("starting BGP with AS %d and router ID %s: %w", p.AS, p.RouterID, err)
 	}
 	if err := s.acceptOwnOnly(ctx); err != nil {
-		return fmt.Errorf("set the import policy: %w", err)
+		return fmt.Errorf("setting the import policy: %w", err)
 	}
 	callbacks := server.WatchEventMessageCallbacks{OnPeerUpdate: sessionLogger(ctx, log, changed)}
 	if err := s.server.WatchEvent(ctx, callbacks, server.WatchPeer()); err != nil {
-		return fmt.Errorf("watch the sessions: %w", err)
+		return fmt.Errorf("watching the sessions: %w", err)
 	}
 	for _, peer := range p.Peers {
 		if err := s.server.AddPeer(ctx, &api.AddPeerRequest{Peer: peerConfig(peer)}); err != nil {
-			return fmt.Errorf("configure the session with %s: %w", peer.Address, err)
+			return fmt.Errorf("configuring the session with %s: %w", peer.Address, err)
 		}
 	}
 	return nil
@@ -235,7 +235,7 @@ func (s *speaker) sessions(ctx context.Context) ([]session, error) {
 		})
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list the sessions: %w", err)
+		return nil, fmt.Errorf("listing the sessions: %w", err)
 	}
 	slices.SortFunc(out, func(a, b session) int { return a.peer.Compare(b.peer) })
 	return out, nil

@@ -71,7 +71,7 @@ var titles = []struct {
 	effect Effect
 	title  string
 }{
-	{NewCluster, "Requires a new cluster (userdata init, for a new spec.id), or cannot be changed through the cluster file:"},
+	{NewCluster, "Cannot be applied to a running cluster:"},
 	{NewServers, "Applies only to servers that boot with new user-data:"},
 	{Apply, "Can be applied to a running cluster with `bootstrap apply`, which restarts the agents:"},
 }

@@ -46,7 +46,7 @@ func newAdmission(c Config) (*admission, error) {
 		err = json.Unmarshal(data, &a.known)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the list of allowed control planes: %w", err)
+		return nil, fmt.Errorf("reading the list of allowed control planes: %w", err)
 	}
 	return a, nil
 }
@@ -143,7 +143,7 @@ func controlPlanes(rows []row) []string {
 func writeAdmitted(path string, known []string) error {
 	data, err := json.Marshal(known)
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	return writeFile(path, append(data, '\n'))
 }

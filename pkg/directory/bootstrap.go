@@ -67,10 +67,10 @@ func Bootstrap(ctx context.Context, right Right, c Config) error {
 		return fmt.Errorf("clean up after an interrupted start: %w", err)
 	}
 	if err := os.Mkdir(staged, 0o700); err != nil {
-		return fmt.Errorf("create the directory's files: %w", err)
+		return fmt.Errorf("creating the directory's files: %w", err)
 	}
 	if err := makeDatabase(ctx, right, c, staged); err != nil {
-		return fmt.Errorf("create the directory in %s: %w", staged, err)
+		return fmt.Errorf("creating the directory in %s: %w", staged, err)
 	}
 	self := client.NodeInfo{ID: dqlite.BootstrapID, Address: c.Address.String(), Role: client.Voter}
 	if err := writeYAML(filepath.Join(staged, infoFile), self); err != nil {
@@ -106,10 +106,10 @@ func makeDatabase(ctx context.Context, right Right, c Config, dir string) (err e
 	node, err := dqlite.New(dqlite.BootstrapID, c.Address.String(), dir, dqlite.WithBindAddress(socket),
 		dqlite.WithNetworkLatency(networkLatency), dqlite.WithSnapshotParams(snapshots()))
 	if err != nil {
-		return fmt.Errorf("create the dqlite node: %w", err)
+		return fmt.Errorf("creating the dqlite node: %w", err)
 	}
 	if err := node.Start(); err != nil {
-		return fmt.Errorf("start the dqlite node: %w", err)
+		return fmt.Errorf("starting the dqlite node: %w", err)
 	}
 	defer func() { err = errors.Join(err, node.Close()) }()
 	store, err := addresses(ctx, []string{c.Address.String()})
@@ -136,7 +136,7 @@ func (c Config) decree() decree {
 func writeFormed(dir string, d decree) error {
 	data, err := json.Marshal(formed{Version: formedVersion, Epoch: d.epoch, Generation: d.generation, CAHash: d.caHash})
 	if err != nil {
-		return fmt.Errorf("write %s: %w", formedFile, err)
+		return fmt.Errorf("writing %s: %w", formedFile, err)
 	}
 	return writeFile(filepath.Join(dir, formedFile), append(data, '\n'))
 }
@@ -144,7 +144,7 @@ func writeFormed(dir string, d decree) error {
 func writeYAML(path string, v any) error {
 	data, err := yaml.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	return writeFile(path, data)
 }
@@ -153,14 +153,14 @@ func writeYAML(path string, v any) error {
 func writeFile(path string, data []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*")
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
+		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	_, err = f.Write(data)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", path, errors.Join(err, os.Remove(f.Name())))
+		return fmt.Errorf("writing %s: %w", path, errors.Join(err, os.Remove(f.Name())))
 	}
 	return syncDir(filepath.Dir(path))
 }
@@ -171,7 +171,7 @@ func syncDir(dir string) error {
 		err = errors.Join(d.Sync(), d.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("sync the directory: %w", err)
+		return fmt.Errorf("syncing the directory: %w", err)
 	}
 	return nil
 }

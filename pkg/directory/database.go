@@ -44,7 +44,7 @@ type nodesFile string
 func (f nodesFile) Get(ctx context.Context) ([]client.NodeInfo, error) {
 	s, err := client.NewYamlNodeStore(string(f))
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", string(f), err)
+		return nil, fmt.Errorf("reading %s: %w", string(f), err)
 	}
 	return s.Get(ctx)
 }
@@ -60,7 +60,7 @@ func addresses(ctx context.Context, list []string) (client.NodeStore, error) {
 	}
 	store := client.NewInmemNodeStore()
 	if err := store.Set(ctx, nodes); err != nil {
-		return nil, fmt.Errorf("store the dqlite node addresses: %w", err)
+		return nil, fmt.Errorf("storing the dqlite node addresses: %w", err)
 	}
 	return store, nil
 }
@@ -72,11 +72,11 @@ func openDB(store client.NodeStore, dial client.DialFunc, log *slog.Logger) (*sq
 	d, err := driver.New(store, driver.WithDialFunc(dial), driver.WithLogFunc(logFunc(log)),
 		driver.WithConnectionTimeout(operationTimeout), driver.WithAttemptTimeout(attemptTimeout))
 	if err != nil {
-		return nil, fmt.Errorf("create the database driver: %w", err)
+		return nil, fmt.Errorf("creating the database driver: %w", err)
 	}
 	connector, err := d.OpenConnector(database)
 	if err != nil {
-		return nil, fmt.Errorf("open database: %w", err)
+		return nil, fmt.Errorf("opening database: %w", err)
 	}
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(1)

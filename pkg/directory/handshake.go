@@ -91,7 +91,7 @@ func (d *doorway) keep(ctx context.Context) {
 func (d *doorway) sweep(now time.Time) (ended int, err error) {
 	files, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return 0, fmt.Errorf("list the open files: %w", err)
+		return 0, fmt.Errorf("listing the open files: %w", err)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -144,7 +144,7 @@ func present(path string) (bool, error) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("check the directory's files: %w", err)
+		return false, fmt.Errorf("checking the directory's files: %w", err)
 	}
 	return true, nil
 }

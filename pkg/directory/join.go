@@ -103,12 +103,12 @@ func joinThrough(ctx context.Context, c Config, f found, fresh bool) error {
 	}
 	leader, err := client.FindLeader(ctx, peers, client.WithDialFunc(dialer(c.dialling())), client.WithLogFunc(logFunc(c.Log)))
 	if err != nil {
-		return fmt.Errorf("find the directory leader: %w", err)
+		return fmt.Errorf("finding the directory leader: %w", err)
 	}
 	defer leader.Close() //nolint:errcheck // nothing was written through it that is not confirmed
 	nodes, err := leader.Cluster(ctx)
 	if err != nil {
-		return fmt.Errorf("list the directory's replicas: %w", err)
+		return fmt.Errorf("listing the directory's replicas: %w", err)
 	}
 	if err := settleFiles(ctx, c, f, fresh, leader, nodes); err != nil {
 		return err
@@ -129,7 +129,7 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 		if mine || n.Address == c.Address.String() {
 			c.Log.InfoContext(ctx, "removing this server's previous directory replica", "id", n.ID, "address", n.Address, "role", n.Role)
 			if err := leader.Remove(ctx, n.ID); err != nil {
-				return fmt.Errorf("remove this server's previous directory replica %d at %s: %w", n.ID, n.Address, err)
+				return fmt.Errorf("removing this server's previous directory replica %d at %s: %w", n.ID, n.Address, err)
 			}
 		}
 	}
@@ -151,10 +151,10 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 // clearDir leaves an empty directory.
 func clearDir(dir string) error {
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("delete the directory's files: %w", err)
+		return fmt.Errorf("deleting the directory's files: %w", err)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
-		return fmt.Errorf("create the directory's files: %w", err)
+		return fmt.Errorf("creating the directory's files: %w", err)
 	}
 	return syncDir(filepath.Dir(dir))
 }

@@ -136,7 +136,7 @@ func dropOlder(c Config) error {
 			return nil
 		}
 		if err := os.RemoveAll(filepath.Join(root, name)); err != nil {
-			return fmt.Errorf("remove an older generation: %w", err)
+			return fmt.Errorf("removing an older generation: %w", err)
 		}
 		return nil
 	})
@@ -148,7 +148,7 @@ func eachEntry(root string, do func(name string, epoch, generation uint64) error
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("list directory generations: %w", err)
+		return fmt.Errorf("listing directory generations: %w", err)
 	}
 	for _, one := range list {
 		m := entry.FindStringSubmatch(one.Name())

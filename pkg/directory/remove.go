@@ -85,7 +85,7 @@ func (s *store) planRemoval(ctx context.Context, who string) (removal member.Rem
 	// meanwhile, its node has another id.
 	nodes, err := s.replicas.look(ctx)
 	if err != nil {
-		return removal, nil, 0, fmt.Errorf("list the directory's replicas: %w: %w", ErrUnavailable, err)
+		return removal, nil, 0, fmt.Errorf("listing the directory's replicas: %w: %w", ErrUnavailable, err)
 	}
 	err = retry(ctx, "find "+who, func(ctx context.Context) error {
 		rows, err := s.rows(ctx)

@@ -16,7 +16,7 @@ func (n *node) leader(ctx context.Context) (*client.Client, error) {
 	store := nodesFile(filepath.Join(n.config.Dir, nodesYAML))
 	cli, err := client.FindLeader(ctx, store, client.WithDialFunc(dialer(n.config.dialling())), client.WithLogFunc(logFunc(n.config.Log)))
 	if err != nil {
-		return nil, fmt.Errorf("find the directory leader: %w", err)
+		return nil, fmt.Errorf("finding the directory leader: %w", err)
 	}
 	return cli, nil
 }
@@ -30,10 +30,10 @@ func (n *node) list(ctx context.Context) (leader uint64, list []client.NodeInfo,
 	defer cli.Close() //nolint:errcheck // only read from
 	first, err := cli.Leader(ctx)
 	if err != nil {
-		return 0, nil, fmt.Errorf("query the directory leader: %w", err)
+		return 0, nil, fmt.Errorf("querying the directory leader: %w", err)
 	}
 	if list, err = cli.Cluster(ctx); err != nil {
-		return 0, nil, fmt.Errorf("list the directory's replicas: %w", err)
+		return 0, nil, fmt.Errorf("listing the directory's replicas: %w", err)
 	}
 	return first.ID, list, nil
 }

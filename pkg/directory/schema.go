@@ -74,23 +74,23 @@ func createSchema(ctx context.Context, db *sql.DB, right Right, rows []member.Re
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
 	for _, statement := range schema {
 		if _, err := tx.ExecContext(ctx, statement); err != nil {
-			return fmt.Errorf("create tables: %w", err)
+			return fmt.Errorf("creating tables: %w", err)
 		}
 	}
 	if err := addDoorTables(ctx, tx); err != nil {
-		return fmt.Errorf("create tables: %w", err)
+		return fmt.Errorf("creating tables: %w", err)
 	}
 	if _, err := tx.ExecContext(ctx, `INSERT INTO meta VALUES (1, ?, ?, ?, ?, ?)`,
 		int64(schemaVersion), right.specID, int64(right.epoch), int64(right.generation), right.caHash); err != nil {
-		return fmt.Errorf("write meta: %w", err)
+		return fmt.Errorf("writing meta: %w", err)
 	}
 	if _, err := tx.ExecContext(ctx, `INSERT INTO join_lock VALUES (1, NULL, ?, 0, ?)`, int64(right.generation)<<32, int64(right.epoch)); err != nil {
-		return fmt.Errorf("write join lock: %w", err)
+		return fmt.Errorf("writing join lock: %w", err)
 	}
 	s := &store{want: decree{right.epoch, right.generation, right.caHash}}
 	for _, r := range wellFormed(rows) {
 		if err := s.insert(ctx, tx, r); err != nil {
-			return fmt.Errorf("write the row for %s: %w", r.Name, err)
+			return fmt.Errorf("writing the row for %s: %w", r.Name, err)
 		}
 	}
 	if err := tx.Commit(); err != nil {
@@ -117,7 +117,7 @@ func verifyMeta(ctx context.Context, db *sql.DB, want decree) error {
 		return fmt.Errorf("%w: the meta table is empty", ErrFalse)
 	}
 	if err != nil {
-		return fmt.Errorf("read meta: %w", err)
+		return fmt.Errorf("reading meta: %w", err)
 	}
 	if version != schemaVersion {
 		return fmt.Errorf("%w: the schema has version %d, but this binary supports version %d; run the same bootstrap binary on all control planes",

@@ -115,7 +115,7 @@ func start(ctx context.Context, c Config) (*node, error) {
 		app.WithVoters(3), app.WithNetworkLatency(networkLatency), app.WithSnapshotParams(snapshots()),
 		app.WithRolesAdjustmentFrequency(rolesPeriod), app.WithLogFunc(logFunc(c.Log)))
 	if err != nil {
-		return nil, fmt.Errorf("start the directory replica in %s: %w", c.Dir, err)
+		return nil, fmt.Errorf("starting the directory replica in %s: %w", c.Dir, err)
 	}
 	n := &node{config: c, admit: admit, app: a, barred: barred}
 	var open context.Context
@@ -271,11 +271,11 @@ func countStart(dir string) error {
 func lockFile(path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("lock the directory: %w", err)
+		return nil, fmt.Errorf("locking the directory: %w", err)
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close() //nolint:errcheck // nothing was written
-		return nil, fmt.Errorf("lock %s: %w; another process is running the directory on this server", path, err)
+		return nil, fmt.Errorf("locking %s: %w; another process is running the directory on this server", path, err)
 	}
 	return func() { f.Close() }, nil //nolint:errcheck // closing unlocks
 }

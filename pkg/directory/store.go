@@ -184,7 +184,7 @@ func claimed(rows []row, c member.Claim) (member.Role, error) {
 	if err := surplus(rows, c); err != nil {
 		return member.NoRole, err
 	}
-	return member.NoRole, fmt.Errorf("%w: no row was written for %q", ErrFalse, c.Name)
+	return member.NoRole, fmt.Errorf("%w: the directory has no entry for %q", ErrFalse, c.Name)
 }
 
 // Members returns all rows, control planes first, each group by name.
@@ -286,7 +286,7 @@ func (s *store) Nodes(ctx context.Context) ([]Node, error) {
 	defer cancel()
 	nodes, err := s.nodes(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("list the directory's replicas: %w: %w", ErrUnavailable, err)
+		return nil, fmt.Errorf("listing the directory's replicas: %w: %w", ErrUnavailable, err)
 	}
 	return nodes, nil
 }

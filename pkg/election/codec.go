@@ -31,11 +31,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func EncodeState(s State) ([]byte, error) {
 	body, err := json.Marshal(s)
 	if err != nil {
-		return nil, fmt.Errorf("encode fence state: %w", err)
+		return nil, fmt.Errorf("encoding fence state: %w", err)
 	}
 	data := frame(append(body, '\n'))
 	if len(data) > MaxStateSize {
-		return nil, fmt.Errorf("encode fence state: %d bytes, expected at most %d", len(data), MaxStateSize)
+		return nil, fmt.Errorf("encoding fence state: %d bytes, expected at most %d", len(data), MaxStateSize)
 	}
 	return data, nil
 }
@@ -158,10 +158,10 @@ func (b Ballot) check() error {
 func EncodeMessage(m Message) ([]byte, error) {
 	data, err := json.Marshal(m)
 	if err != nil {
-		return nil, fmt.Errorf("encode %s fence message: %w", m.Kind, err)
+		return nil, fmt.Errorf("encoding %s fence message: %w", m.Kind, err)
 	}
 	if len(data) > MaxMessageSize {
-		return nil, fmt.Errorf("encode %s fence message: %d bytes, expected at most %d", m.Kind, len(data), MaxMessageSize)
+		return nil, fmt.Errorf("encoding %s fence message: %d bytes, expected at most %d", m.Kind, len(data), MaxMessageSize)
 	}
 	return data, nil
 }

@@ -22,8 +22,8 @@ import (
 var netCommand = cli.Command{
 	Name: "net", Summary: "show or reset addresses and routes; configure other BGP speakers",
 	Group: &cli.Program{
-		Name: "bootstrap net", Width: 8,
-		Commands: []cli.Command{netStatusCommand, netPlanCommand, netResetCommand, netRoutesCommand, netRenderCommand},
+		Name: "bootstrap net", Width: 10,
+		Commands: []cli.Command{netStatusCommand, netPlanCommand, netFirewallCommand, netResetCommand, netRoutesCommand, netRenderCommand},
 		Intro:    "bootstrap net shows and resets this server's addresses and routes, and configures other\nBGP speakers.\n\nUsage: bootstrap net COMMAND [flags]\n\n",
 		End: `
 Examples:

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/firewall"
@@ -26,9 +27,11 @@ import (
 // routes, and net reset takes ours away and no other table.
 func TestNetFirewall(t *testing.T) {
 	inNamespace(t)
-	if _, err := exec.LookPath("nft"); err != nil {
+	program, err := exec.LookPath("nft")
+	if err != nil {
 		t.Skip("nft is not installed: test/need.sh test installs nftables")
 	}
+	t.Setenv("PATH", t.TempDir()) // none of the commands may need nft
 	args, _, state := netFiles(t)
 	file := filepath.Join(t.TempDir(), "firewall.json")
 	args = append(args, "--firewall", file)
@@ -43,7 +46,7 @@ func TestNetFirewall(t *testing.T) {
 	}
 	nft := func(line ...string) string {
 		t.Helper()
-		out, err := exec.Command("nft", line...).CombinedOutput()
+		out, err := exec.Command(program, line...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("nft %v: %v: %s", line, err, out)
 		}
@@ -69,8 +72,14 @@ func TestNetFirewall(t *testing.T) {
 	}
 	const ours = " the firewall (nftables table inet muster)"
 	expect("no table", "add"+ours, "yes      no")
+	if code, stdout, stderr := bootstrapRun(t, "net", "firewall"); code != 0 || stdout != "" || !strings.Contains(stderr, "does not exist") {
+		t.Errorf("net firewall without a table: exit code %d, %q, %q", code, stdout, stderr)
+	}
 	keep(t, file, order)
 	expect("as the agent wrote it", "", "yes      yes")
+	if code, stdout, stderr := bootstrapRun(t, "net", "firewall"); code != 0 || stdout != nft("list", "table", "inet", "muster") {
+		t.Errorf("net firewall differs from nft: exit code %d, %s\n%s", code, stderr, stdout)
+	}
 	nft("insert", "rule", "inet", "muster", "guard", "accept")
 	expect("somebody added a rule", "correct"+ours, "yes      yes")
 	keep(t, file, order)
@@ -91,13 +100,14 @@ func TestNetFirewall(t *testing.T) {
 	}
 	expect("after net reset", "", "no       no")
 
-	t.Setenv("PATH", nobody)
+	// Capabilities belong to the thread, which ends with the test.
+	mustDo(t, unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &new([2]unix.CapUserData)[0]))
 	firewallMode(t, args, cluster.FirewallOn)
-	expect("without nft", "firewall: list the table inet muster: nft is not installed", "yes      no")
+	expect("without CAP_NET_ADMIN", "firewall: cannot read the nftables table inet muster: operation not permitted", "yes      no")
 	var report machine.NetworkReport
 	mustDo(t, json.Unmarshal([]byte(run("plan", "-o", "json")), &report))
 	if last := report.Changes[len(report.Changes)-1]; last.Do != "blocked" {
-		t.Errorf("without nft: %+v", last)
+		t.Errorf("without CAP_NET_ADMIN: %+v", last)
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package firewall keeps muster's table of nftables as the plan says, and leaves
-// every other table alone.
+// Package firewall maintains muster's nftables table over netlink. It neither reads nor
+// changes any other table, and does not need nft(8).
 //
 // Floor 2, for muster's own programs.
 package firewall
@@ -24,12 +24,12 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// packetFilter is what a Keeper needs of nft(8).
+// packetFilter reads and replaces muster's table.
 type packetFilter interface {
-	// List returns the table as nft prints it without counters, "" where there is none.
-	List(ctx context.Context) (string, error)
-	// Load carries out a script, whole or not at all.
-	Load(ctx context.Context, script string) error
+	// Read returns the table, or nil if it does not exist.
+	Read(ctx context.Context) (*table, error)
+	// Replace replaces the table in one transaction. A nil table removes it.
+	Replace(ctx context.Context, t *table) error
 }
 
 // Keeper keeps what the last Set asked for. Its methods may be called from several
@@ -51,13 +51,13 @@ type Keeper struct {
 // looked when it was right; it belongs on a file system that a reboot empties, as
 // the table is gone then too.
 func New(stateFile string, log *slog.Logger) *Keeper {
-	return &Keeper{filter: nft{}, watch: watchKernel, lookup: lookup, file: stateFile, log: log, wake: make(chan struct{}, 1)}
+	return &Keeper{filter: kernel{}, watch: watchKernel, lookup: lookup, file: stateFile, log: log, wake: make(chan struct{}, 1)}
 }
 
 // Set takes f as the new order and leaves it to Run to carry it out.
 func (k *Keeper) Set(f plan.Firewall) {
 	k.mu.Lock()
-	k.desired, k.order = &f, digest(script(f))
+	k.desired, k.order = &f, digest(tableFor(f).String())
 	k.mu.Unlock()
 	select {
 	case k.wake <- struct{}{}:
@@ -68,47 +68,66 @@ func (k *Keeper) Set(f plan.Firewall) {
 // Look says whether the table is there, and whether it is as an agent's last pass left
 // it after the order f. It writes nothing.
 func (k *Keeper) Look(ctx context.Context, f plan.Firewall) (there, right bool, err error) {
-	have, err := k.filter.List(ctx)
-	if errors.Is(err, errNoProgram) && !f.On {
-		if f.OnlyRoot {
-			return false, false, errNoProgramForPods
-		}
+	have, err := k.filter.Read(ctx)
+	if errors.Is(err, errUnsupported) && !f.Wanted() {
 		return false, true, nil
 	}
 	if err != nil {
-		return false, false, err
+		return false, false, withRemedy(err, f)
 	}
-	if !f.Wanted() || have == "" {
-		return have != "", f.Wanted() == (have != ""), nil
+	if !f.Wanted() || have == nil {
+		return have != nil, f.Wanted() == (have != nil), nil
 	}
 	m := k.recall()
-	return true, m.Order == digest(script(f)) && m.Listing == digest(have), nil
+	return true, m.Order == digest(tableFor(f).String()) && m.Listing == digest(have.String()), nil
+}
+
+// List returns the table with its counters, in the format of nft list table. It returns
+// an empty string if the table does not exist.
+func List(ctx context.Context) (string, error) {
+	have, err := existing(ctx, kernel{})
+	return have.format(true), err
 }
 
 // Present says whether the table is there, whatever is in it.
 func Present(ctx context.Context) (bool, error) {
-	have, err := nft{}.List(ctx)
-	if errors.Is(err, errNoProgram) {
-		return false, nil
-	}
-	return have != "", err
+	have, err := existing(ctx, kernel{})
+	return have != nil, err
 }
 
-// Remove takes the table away, and says whether there was one. Without nft there
-// can be none of muster's.
+// Remove deletes the table, and reports whether it existed.
 func Remove(ctx context.Context) (bool, error) {
-	return remove(ctx, nft{})
+	return remove(ctx, kernel{})
 }
 
 func remove(ctx context.Context, filter packetFilter) (bool, error) {
-	have, err := filter.List(ctx)
-	if errors.Is(err, errNoProgram) || err == nil && have == "" {
-		return false, nil
-	}
-	if err != nil {
+	have, err := existing(ctx, filter)
+	if have == nil {
 		return false, err
 	}
-	return true, filter.Load(ctx, script(plan.Firewall{}))
+	return true, filter.Replace(ctx, nil)
+}
+
+// existing reads the table. A kernel without nf_tables has none, which is not an error.
+func existing(ctx context.Context, filter packetFilter) (*table, error) {
+	have, err := filter.Read(ctx)
+	if errors.Is(err, errUnsupported) {
+		return nil, nil
+	}
+	return have, err
+}
+
+// withRemedy tells the operator what to do about a kernel that cannot hold the table for f.
+func withRemedy(err error, f plan.Firewall) error {
+	if !errors.Is(err, errUnsupported) {
+		return err
+	}
+	disable := "set spec.network.firewall.mode: off"
+	if !f.On {
+		disable = "remove spec.network.firewall.metadata"
+	}
+	return fmt.Errorf("%w: run modprobe -a nf_tables nft_ct nft_fib_inet nft_reject_inet; if a module is missing, install the package "+
+		"linux-image-$(uname -r) on Debian, linux-modules-$(uname -r) on Ubuntu or kernel-modules-core-$(uname -r) on the RHEL family, or %s", err, disable)
 }
 
 // pass compares and writes, once.
@@ -132,7 +151,7 @@ func (k *Keeper) pass(ctx context.Context) (member.FirewallStatus, error) {
 	if f.MetadataName != "" {
 		f = k.resolve(ctx, f)
 	}
-	err := k.ensure(ctx, order, script(*f))
+	err := withRemedy(k.ensure(ctx, order, tableFor(*f)), *f)
 	switch {
 	case err == nil && f.On:
 		return member.FirewallStatus{State: member.FirewallOn}, nil
@@ -140,8 +159,6 @@ func (k *Keeper) pass(ctx context.Context) (member.FirewallStatus, error) {
 		return member.FirewallStatus{State: member.FirewallOff, Reason: f.Why}, nil
 	case f.On:
 		return failed(err), err
-	case errors.Is(err, errNoProgram):
-		err = errNoProgramForPods
 	}
 	// It is no worse than off, which is what this server's ports are.
 	return member.FirewallStatus{State: member.FirewallOff, Reason: f.Why + "; pods can reach the metadata service: " + err.Error()}, err
@@ -179,37 +196,38 @@ func failed(err error) member.FirewallStatus {
 	return member.FirewallStatus{State: member.FirewallFailed, Reason: err.Error()}
 }
 
-// ensure loads the script, unless the table is as it was when this script had been
-// loaded. nft prints a table in other words than it reads it, so what is compared
-// is how it printed it then.
-func (k *Keeper) ensure(ctx context.Context, order, script string) error {
-	right := memory{Version: memoryVersion, Order: order, Script: digest(script)}
-	have, err := k.filter.List(ctx)
+// ensure writes want, unless the table is unchanged since want was last written. It compares
+// with what was read back then, and not with want itself: otherwise a kernel that reports a
+// rule differently would cause endless rewrites.
+func (k *Keeper) ensure(ctx context.Context, order string, want *table) error {
+	right := memory{Version: memoryVersion, Order: order, Script: digest(want.String())}
+	have, err := k.filter.Read(ctx)
 	if err != nil {
 		return err
 	}
-	right.Listing = digest(have)
-	if have != "" && k.recall() == right {
+	right.Listing = digest(have.String())
+	if have != nil && k.recall() == right {
 		return nil
 	}
-	if err := k.filter.Load(ctx, script); err != nil {
+	if err := k.filter.Replace(ctx, want); err != nil {
 		return err
 	}
-	k.log.Info("firewall written", "table", Table, "existed", have != "", "event", metrics.FirewallWritten)
-	have, err = k.filter.List(ctx)
+	k.log.Info("firewall written", "table", Table, "existed", have != nil, "event", metrics.FirewallWritten)
+	have, err = k.filter.Read(ctx)
 	if err != nil {
 		return err
 	}
-	right.Listing = digest(have)
+	right.Listing = digest(have.String())
 	return k.remember(right)
 }
 
-// memory is the content of the state file.
+// memory is the content of the state file. Agents that used nft(8) hashed other texts. Each
+// kind of agent therefore sees the other's table as changed, and replaces it once.
 type memory struct {
 	Version int    `json:"version"`
-	Order   string `json:"order"`   // sha256 of what the plan says, before names were looked up
-	Script  string `json:"script"`  // sha256 of what nft was given
-	Listing string `json:"listing"` // sha256 of what it printed then
+	Order   string `json:"order"`   // sha256 of the planned table, before name resolution
+	Script  string `json:"script"`  // sha256 of the table that was written
+	Listing string `json:"listing"` // sha256 of the table that was read back
 }
 
 const memoryVersion = 2

@@ -13,20 +13,21 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// counted is nft, and how often it wrote.
+// counted is the kernel, and reports each write.
 type counted struct {
-	nft
+	kernel
 	loads chan string
 }
 
-func (c counted) Load(ctx context.Context, script string) error {
-	err := c.nft.Load(ctx, script)
-	c.loads <- script
+func (c counted) Replace(ctx context.Context, t *table) error {
+	err := c.kernel.Replace(ctx, t)
+	c.loads <- t.String()
 	return err
 }
 
@@ -76,11 +77,11 @@ func none(t *testing.T, what string, c <-chan string) {
 
 func listing(t *testing.T) string {
 	t.Helper()
-	out, err := nft{}.List(t.Context())
+	have, err := kernel{}.Read(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return out
+	return have.String()
 }
 
 // The table is written once, healed when somebody changes it, and goes when it is
@@ -151,48 +152,49 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// Without nft the ports stay open, which is said; nothing is to be removed then.
-func TestNoProgram(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
-	k := New(filepath.Join(t.TempDir(), "firewall.json"), slog.New(slog.DiscardHandler))
-	k.Set(order(t, ""))
-	s, err := k.pass(t.Context())
-	if !errors.Is(err, errNoProgram) || s.State != member.FirewallFailed || !strings.Contains(s.Reason, "install the nftables package") {
-		t.Errorf("status %+v, %v", s, err)
-	}
-	k.Set(order(t, "    firewall: {mode: off}\n"))
-	if s, err := k.pass(t.Context()); err != nil || s.State != member.FirewallOff {
-		t.Errorf("off: status %+v, %v", s, err)
-	}
-	if removed, err := Remove(t.Context()); err != nil || removed {
-		t.Errorf("removed %t, %v", removed, err)
+// TestUnsupportedKernel checks the status and the remedy on a kernel without nf_tables.
+func TestUnsupportedKernel(t *testing.T) {
+	for _, tt := range []struct {
+		name          string
+		order         plan.Firewall
+		state, remedy string
+	}{
+		{"on", order(t, ""), member.FirewallFailed, "or set spec.network.firewall.mode: off"},
+		{"metadata only", privateOrder(t, "    firewall: {metadata: root}\n"), member.FirewallOff, "or remove spec.network.firewall.metadata"},
+		{"off", order(t, "    firewall: {mode: off}\n"), member.FirewallOff, ""},
+	} {
+		for _, errno := range []unix.Errno{unix.EINVAL, unix.EPROTONOSUPPORT} {
+			k := New(filepath.Join(t.TempDir(), "firewall.json"), slog.New(slog.DiscardHandler))
+			k.filter = &fakeFilter{unreadable: explain("read", os.NewSyscallError("netlink", errno), unix.EINVAL)}
+			k.Set(tt.order)
+			s, err := k.pass(t.Context())
+			wanted := tt.order.Wanted()
+			if (err != nil) != wanted || s.State != tt.state || !strings.HasSuffix(s.Reason, tt.remedy) || strings.Contains(s.Reason, "modprobe -a nf_tables") != wanted {
+				t.Errorf("%s, %v: status %+v, error %v", tt.name, errno, s, err)
+			}
+			if there, right, err := k.Look(t.Context(), tt.order); there || right == wanted || (err != nil) != wanted {
+				t.Errorf("%s, %v: Look returned %t, %t, %v", tt.name, errno, there, right, err)
+			}
+		}
 	}
 }
 
-// An nft that refuses what it is given says why.
-func TestRefused(t *testing.T) {
-	needNamespace(t)
-	err := nft{}.Load(t.Context(), "add rule inet nothing input accept\n")
-	if err == nil || !strings.Contains(err.Error(), "No such file or directory") || strings.Contains(err.Error(), "\n") {
-		t.Errorf("%v", err)
-	}
-}
-
-// fakeFilter is a table in memory that cannot be written at first.
+// fakeFilter is a table in memory whose first writes fail.
 type fakeFilter struct {
-	table string
-	fails int
-	loads int
+	table      *table
+	unreadable error
+	fails      int
+	loads      int
 }
 
-func (f *fakeFilter) List(context.Context) (string, error) { return f.table, nil }
+func (f *fakeFilter) Read(context.Context) (*table, error) { return f.table, f.unreadable }
 
-func (f *fakeFilter) Load(_ context.Context, script string) error {
+func (f *fakeFilter) Replace(_ context.Context, t *table) error {
 	f.loads++
 	if f.loads <= f.fails {
 		return errors.New("the kernel is busy")
 	}
-	f.table = script
+	f.table = t
 	return nil
 }
 
@@ -254,7 +256,7 @@ func TestMetadataByName(t *testing.T) {
 		}
 	}
 	for _, rule := range []string{"ip daddr 192.80.8.124 tcp dport 8080", "ip6 daddr 2604:1380::124 tcp dport 8080", "ip daddr 169.254.169.254 tcp dport 80"} {
-		if !strings.Contains(filter.table, rule) {
+		if !strings.Contains(filter.table.String(), rule) {
 			t.Errorf("no rule %q in\n%s", rule, filter.table)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -81,7 +80,7 @@ func TestWhoReachesMetadata(t *testing.T) {
 }
 
 // TestPortsStayOpen: a server whose ports are not guarded says so as before, though it
-// keeps the metadata service for root, and also where nft is missing.
+// keeps the metadata service for root.
 func TestPortsStayOpen(t *testing.T) {
 	s := newSite(t)
 	k := New(filepath.Join(t.TempDir(), "firewall.json"), slog.New(slog.DiscardHandler))
@@ -96,10 +95,4 @@ func TestPortsStayOpen(t *testing.T) {
 	} else {
 		c.Close()
 	}
-	t.Setenv("PATH", t.TempDir())
-	status, err = k.pass(t.Context())
-	if !errors.Is(err, errNoProgramForPods) || status.State != member.FirewallOff || !strings.HasSuffix(status.Reason, "pods can reach the metadata service: nft is not installed: install the nftables package") {
-		t.Errorf("without nft: %+v, %v", status, err)
-	}
-	t.Setenv("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
 }

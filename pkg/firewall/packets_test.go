@@ -129,7 +129,7 @@ func order(t *testing.T, firewall string) plan.Firewall {
 
 func load(t *testing.T, f plan.Firewall) {
 	t.Helper()
-	if err := (nft{}).Load(t.Context(), script(f)); err != nil {
+	if err := (kernel{}).Replace(t.Context(), tableFor(f)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,9 +1,11 @@
 package firewall
 
 import (
-	"fmt"
 	"net/netip"
-	"strings"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -12,169 +14,160 @@ import (
 // Table is the one table of nftables that is muster's.
 const Table = "muster"
 
+// Names of the chains.
+const (
+	inputChain    = "input"
+	nodePortChain = "nodeports"
+	guardChain    = "guard"
+	forwardChain  = "forward"
+	outputChain   = "output"
+)
+
 // nodePortPriority is ahead of the translation of destinations, priority dstnat
 // (-100), where kube-proxy turns a NodePort into a pod's port; conntrack (-200) has
 // seen the packet by then.
 const nodePortPriority = -110
 
-// script is the input of nft(8) that writes the table as planned, or removes it, in
-// one transaction, so that the server is never without a table in between.
+// table is the content of muster's table, either as planned or as read from the kernel.
+type table struct {
+	flags  uint32
+	chains []chain
+	others int // the number of objects that another program added, and that were not read
+}
+
+type chain struct {
+	name  string
+	hook  *hook // nil for a chain that is only jumped to
+	rules []rule
+}
+
+type hook struct {
+	number   uint32
+	priority int32
+	drops    bool // the policy is drop
+}
+
+type rule struct {
+	exprs   []expr.Any
+	comment string
+}
+
+// add appends one rule for each combination of the terms' alternatives.
+func (c *chain) add(comment string, terms ...term) {
+	combinations := [][]expr.Any{nil}
+	for _, alternatives := range terms {
+		var longer [][]expr.Any
+		for _, start := range combinations {
+			for _, exprs := range alternatives {
+				longer = append(longer, slices.Concat(start, exprs))
+			}
+		}
+		combinations = longer
+	}
+	for _, exprs := range combinations {
+		c.rules = append(c.rules, rule{exprs, comment})
+	}
+}
+
+// tableFor returns the table that implements f, or nil if f needs none.
 //
 // A packet that the table accepts still passes the tables of others; only a drop is
 // final. The table matches the guarded ports alone, so that ICMP, neighbour
 // discovery, DHCP, other people's tunnels and BGP pass untouched.
-func script(f plan.Firewall) string {
-	var b strings.Builder
-	say := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
-	// Without the first line the second fails where there is no table.
-	say("add table inet %s", Table)
-	say("delete table inet %s", Table)
+func tableFor(f plan.Firewall) *table {
 	if !f.Wanted() {
-		return b.String()
+		return nil
 	}
-	say("table inet %s {", Table)
+	var t table
 	if f.On {
-		sayGuards(f, say)
+		t.chains = append(portChains(f), guard(f))
 	}
-	sayMetadata(f, say)
-	say("}")
-	return b.String()
-}
-
-// sayGuards writes the chains that guard ports.
-func sayGuards(f plan.Firewall, say func(format string, args ...any)) {
-	say("\tchain input {")
-	say("\t\ttype filter hook input priority 0; policy accept;")
-	say("\t\ttcp dport %s jump guard", portSet(f.Guarded))
-	say("\t\tudp dport %s jump guard", portSet(f.UDP))
-	if len(f.Tunnels) > 0 {
-		say("\t\tmeta nfproto ipv4 udp dport %s jump guard", portSet(f.Tunnels))
-	}
-	say("\t}")
-	say("\tchain nodeports {")
-	say("\t\ttype filter hook prerouting priority %d; policy accept;", nodePortPriority)
-	say("\t\tmeta l4proto { tcp, udp, sctp } th dport %s fib daddr type local jump guard", portSet([]cluster.PortRange{f.NodePorts}))
-	say("\t}")
-	say("\tchain guard {")
-	say("\t\tiif lo accept comment %q", "this server itself")
-	say("\t\tct state established,related accept")
-	sayAccepts(f, say)
-	say("\t\tcounter drop comment %q", "a new connection from elsewhere")
-	say("\t}")
-}
-
-// sayMetadata writes the chains that keep pods, and on request all users but root,
-// from the metadata service: forwarded packets are those of pods, and the server's own
-// carry the user of the process that sends them.
-func sayMetadata(f plan.Firewall, say func(format string, args ...any)) {
-	refuse := func(hook, who, comment string) {
-		say("\tchain %s {", hook)
-		say("\t\ttype filter hook %s priority 0; policy accept;", hook)
-		for _, m := range f.Metadata {
-			say("\t\t%s%s daddr %s tcp dport %d counter reject with tcp reset comment %q", who, family(m.Addr()), m.Addr(), m.Port(), comment)
-		}
-		say("\t}")
-	}
-	refuse("forward", "", "no pod reads metadata")
+	// Forwarded packets come from pods. Only the server's own packets have a user.
+	t.chains = append(t.chains, refuseMetadata(f, forwardChain, unix.NF_INET_FORWARD, always, "no pod reads metadata"))
 	if f.OnlyRoot {
-		refuse("output", "meta skuid != 0 ", "network.firewall.metadata")
+		t.chains = append(t.chains, refuseMetadata(f, outputChain, unix.NF_INET_LOCAL_OUT, notRoot, "network.firewall.metadata"))
 	}
+	return &t
 }
 
-// sayAccepts writes who may open connections to guarded ports.
-func sayAccepts(f plan.Firewall, say func(format string, args ...any)) {
-	for _, from := range families(f.Trusted) {
-		say("\t\t%s accept comment %q", from.source(), "the servers' own networks")
+// portChains send packets for protected ports to the guard chain.
+func portChains(f plan.Firewall) []chain {
+	input := chain{name: inputChain, hook: &hook{number: unix.NF_INET_LOCAL_IN}}
+	input.add("", tcp, toPorts(f.Guarded...), jumpToGuard)
+	input.add("", udp, toPorts(f.UDP...), jumpToGuard)
+	input.add("", ipv4.packets(), udp, toPorts(f.Tunnels...), jumpToGuard)
+	nodePorts := chain{name: nodePortChain, hook: &hook{number: unix.NF_INET_PRE_ROUTING, priority: nodePortPriority}}
+	nodePorts.add("", protocols(unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP), toPorts(f.NodePorts), toThisServer, jumpToGuard)
+	return []chain{input, nodePorts}
+}
+
+// guard accepts the allowed clients of protected ports, and drops all others.
+func guard(f plan.Firewall) chain {
+	c := chain{name: guardChain}
+	c.add("this server itself", fromLoopback, accept)
+	c.add("", established, accept)
+	for _, ip := range families {
+		c.add("the servers' own networks", ip.packets(), ip.from(f.Trusted), accept)
 	}
-	for _, from := range families(f.APIServerFrom) {
-		at := families(singles(f.APIServer, from.name))
-		if f.AnyAddress {
-			say("\t\t%s tcp dport %d accept comment %q", from.source(), plan.APIServerPort, "clients of the endpoint")
-		} else if len(at) > 0 {
-			say("\t\t%s daddr %s %s tcp dport %d accept comment %q", from.name, at[0].set(), from.source(), plan.APIServerPort, "clients of the endpoint")
+	for _, ip := range families {
+		endpoint := always
+		if !f.AnyAddress {
+			endpoint = ip.to(f.APIServer...)
 		}
+		c.add("clients of the endpoint", ip.packets(), endpoint, ip.from(f.APIServerFrom), tcp, toPort(plan.APIServerPort), accept)
 	}
 	for _, o := range f.Allow {
-		for _, from := range families(o.From) {
-			say("\t\t%s th dport %s accept comment %q", from.source(), portSet([]cluster.PortRange{{First: o.Port, Last: o.Last()}}), "network.firewall.allow")
+		for _, ip := range families {
+			c.add("network.firewall.allow", ip.packets(), ip.from(o.From), toPorts(cluster.PortRange{First: o.Port, Last: o.Last()}), accept)
 		}
 	}
+	c.add("a new connection from elsewhere", count, drop)
+	return c
 }
 
-// ranges are those of one address family, by nft's name of it.
-type ranges struct {
-	name string
-	list []netip.Prefix
-}
-
-// source matches packets from the ranges.
-func (r ranges) source() string {
-	if r.list[0].Bits() == 0 {
-		return "meta nfproto " + map[string]string{"ip": "ipv4", "ip6": "ipv6"}[r.name]
-	}
-	return r.name + " saddr " + r.set()
-}
-
-func (r ranges) set() string {
-	var words []string
-	for _, p := range r.list {
-		if p.IsSingleIP() {
-			words = append(words, p.Addr().String())
-		} else {
-			words = append(words, p.String())
+// refuseMetadata resets the clients' connections to the metadata service.
+func refuseMetadata(f plan.Firewall, name string, at uint32, clients term, comment string) chain {
+	c := chain{name: name, hook: &hook{number: at}}
+	for _, m := range f.Metadata {
+		for _, ip := range families {
+			c.add(comment, clients, ip.packets(), ip.to(m.Addr()), tcp, toPort(m.Port()), count, reset)
 		}
 	}
-	return set(words)
+	return c
 }
 
-// families splits ranges by address family, IPv4 first, and leaves out a family
-// without any.
-func families(list []netip.Prefix) []ranges {
-	var four, six []netip.Prefix
-	for _, p := range list {
-		if p.Addr().Is4() {
-			four = append(four, p)
-		} else {
-			six = append(six, p)
+// family is an IP version.
+type family struct {
+	number              byte
+	source, destination field
+}
+
+var (
+	ipv4     = family{unix.NFPROTO_IPV4, ipSource, ipDestination}
+	ipv6     = family{unix.NFPROTO_IPV6, ip6Source, ip6Destination}
+	families = []family{ipv4, ipv6}
+)
+
+func (ip family) packets() term { return nfproto.in(single([]byte{ip.number})) }
+
+// from matches the prefixes of this family. It must follow packets.
+func (ip family) from(prefixes []netip.Prefix) term {
+	var list []interval
+	for _, p := range prefixes {
+		if a := p.Addr().AsSlice(); len(a) == int(ip.source.key.Bytes) {
+			list = append(list, prefixInterval(a, p.Bits()))
 		}
 	}
-	var out []ranges
-	for _, r := range []ranges{{"ip", four}, {"ip6", six}} {
-		if len(r.list) > 0 {
-			out = append(out, r)
+	return ip.source.in(list...)
+}
+
+// to matches the addresses of this family. It must follow packets.
+func (ip family) to(addrs ...netip.Addr) term {
+	var list []interval
+	for _, addr := range addrs {
+		if a := addr.AsSlice(); len(a) == int(ip.destination.key.Bytes) {
+			list = append(list, single(a))
 		}
 	}
-	return out
+	return ip.destination.in(list...)
 }
-
-// singles are the addresses of one family as ranges.
-func singles(addrs []netip.Addr, name string) []netip.Prefix {
-	var out []netip.Prefix
-	for _, a := range addrs {
-		if family(a) == name {
-			out = append(out, netip.PrefixFrom(a, a.BitLen()))
-		}
-	}
-	return out
-}
-
-func family(a netip.Addr) string {
-	if a.Is4() {
-		return "ip"
-	}
-	return "ip6"
-}
-
-func portSet(ports []cluster.PortRange) string {
-	var words []string
-	for _, p := range ports {
-		if p.First == p.Last {
-			words = append(words, fmt.Sprint(p.First))
-		} else {
-			words = append(words, fmt.Sprintf("%d-%d", p.First, p.Last))
-		}
-	}
-	return set(words)
-}
-
-func set(words []string) string { return "{ " + strings.Join(words, ", ") + " }" }

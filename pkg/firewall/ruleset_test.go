@@ -65,8 +65,9 @@ var (
 	}}
 )
 
-// What nft is given, to be read by eye: one file for each shape.
-func TestScripts(t *testing.T) {
+// plans returns a firewall for each kind of cluster file, by the name of its files in testdata.
+func plans(t *testing.T) map[string]plan.Firewall {
+	out := map[string]plan.Firewall{}
 	for _, tt := range []struct {
 		name, old, new string
 		device         device.Device
@@ -83,8 +84,17 @@ func TestScripts(t *testing.T) {
 		{"metadata-by-name", `"http://169.254.169.254"`, `"https://metadata.example.net"`, publicServer},
 		{"other-metadata", `"http://169.254.169.254"`, `"http://10.1.2.3:50061"`, publicServer},
 	} {
-		t.Run(tt.name, func(t *testing.T) {
-			golden.Compare(t, filepath.Join("testdata", "scripts", tt.name+".nft"), script(plan.FirewallFor(firewallSpec(t, tt.old, tt.new), tt.device)))
-		})
+		out[tt.name] = plan.FirewallFor(firewallSpec(t, tt.old, tt.new), tt.device)
+	}
+	return out
+}
+
+func TestTables(t *testing.T) {
+	for name, f := range plans(t) {
+		if f.Wanted() {
+			golden.Compare(t, filepath.Join("testdata", "tables", name+".nft"), tableFor(f).String())
+		} else if table := tableFor(f); table != nil {
+			t.Errorf("%s: got a table:\n%s", name, table)
+		}
 	}
 }

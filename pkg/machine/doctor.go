@@ -93,7 +93,7 @@ func (d *ownDoctor) Support(ctx context.Context) ([]byte, error) {
 
 // Collect adds what support needs of this server to some files, and takes the secrets out of all.
 func Collect(ctx context.Context, files support.Files, effective, own cluster.Cluster) support.Files {
-	return support.Server{Root: "/", Clusters: []cluster.Cluster{effective, own}, Run: host.Run}.Collect(ctx, files)
+	return support.Server{Root: "/", Clusters: []cluster.Cluster{effective, own}, Run: host.Run, Firewall: ListFirewall}.Collect(ctx, files)
 }
 
 // keptMarks is the content of layout.Marks (docs/formats.md).

@@ -91,6 +91,9 @@ type networkHealth struct {
 // FirewallTable is our table of nftables.
 const FirewallTable = firewall.Table
 
+// ListFirewall returns muster's nftables table with its counters, or "" if it does not exist.
+func ListFirewall(ctx context.Context) (string, error) { return firewall.List(ctx) }
+
 // NetworkFiles are the paths that LookAtNetwork reads.
 type NetworkFiles struct {
 	State    string // lists our IPv6 addresses

@@ -40,7 +40,7 @@ var copied = []string{
 }
 
 var commands = map[string]string{
-	"addresses": "ip address", "routes": "ip route show table all", "rules": "ip rule", "firewall": "nft list table inet muster", "disks": "df -h -x overlay -x tmpfs",
+	"addresses": "ip address", "routes": "ip route show table all", "rules": "ip rule", "disks": "df -h -x overlay -x tmpfs",
 	"units": "systemctl list-units --all --no-pager muster* kube* containerd*",
 }
 
@@ -51,6 +51,8 @@ type Server struct {
 	Root     string
 	Clusters []cluster.Cluster // the one that it runs by, then that of its user-data
 	Run      func(ctx context.Context, name string, args ...string) ([]byte, error)
+	// Firewall lists muster's nftables table. If it is nil, the archive omits the table.
+	Firewall func(ctx context.Context) (string, error)
 }
 
 // Collect adds this server's files to some, and takes the secrets out of all. What cannot be read
@@ -75,6 +77,10 @@ func (s Server) Collect(ctx context.Context, files Files) Files {
 		argv := strings.Fields(line)
 		data, err := s.Run(ctx, argv[0], argv[1:]...)
 		keep(name+".txt", data, err)
+	}
+	if s.Firewall != nil {
+		table, err := s.Firewall(ctx)
+		keep("firewall.txt", []byte(table), err)
 	}
 	for unit, lines := range journals {
 		data, err := s.Run(ctx, "journalctl", "--no-pager", "--quiet", "--utc", "--output=short-iso-precise", "--lines="+strconv.Itoa(lines), "--unit="+unit)

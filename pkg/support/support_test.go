@@ -38,6 +38,7 @@ func TestNoSecrets(t *testing.T) {
 planted
 -----END EC PRIVATE KEY----- the end`
 	s := Server{Root: root, Clusters: []cluster.Cluster{c, own}, Run: func(context.Context, string, ...string) ([]byte, error) { return []byte(logged), nil }}
+	s.Firewall = func(context.Context) (string, error) { return "table inet muster {}", nil }
 	packed, err := s.Collect(t.Context(), Files{"status.json": []byte(logged), "../../etc/x": nil}).Pack(time.Now())
 	got := Files{}
 	if err = errors.Join(err, got.Add("cp1", packed)); err != nil {
@@ -48,7 +49,7 @@ planted
 			t.Errorf("%s:\n%s", name, data)
 		}
 	}
-	for name, want := range map[string]string{"journal/muster.log": `phase=ready "https://10.0.0.1:6443",`, "status.json": "@mirror.example.net/x", "routes.txt": "the end", "files" + layout.Device: `"cp1"`, "cluster.yaml": "hooks.example.net"} {
+	for name, want := range map[string]string{"journal/muster.log": `phase=ready "https://10.0.0.1:6443",`, "status.json": "@mirror.example.net/x", "routes.txt": "the end", "firewall.txt": "inet muster", "files" + layout.Device: `"cp1"`, "cluster.yaml": "hooks.example.net"} {
 		if !strings.Contains(string(got["cp1/"+name]), want) {
 			t.Errorf("%s lacks %q: %s", name, want, got["cp1/"+name])
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -213,6 +214,14 @@ func testFirewallHeals(t *testing.T, c *formation) {
 		return err
 	})
 	t.Logf("the table was back after %s", time.Since(began).Round(10*time.Millisecond))
+	want, err := s.Exec(c.ctx, "nft", "--stateless", "list", "table", "inet", "muster")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := s.Exec(c.ctx, "bootstrap", "net", "firewall")
+	if got = regexp.MustCompile(` packets \d+ bytes \d+`).ReplaceAllString(got, ""); err != nil || got != want {
+		t.Errorf("bootstrap net firewall printed (%v):\n%s\nnft printed:\n%s", err, got, want)
+	}
 }
 
 // testFirewallOff ends it, and shows with that that strangers were kept out by it.

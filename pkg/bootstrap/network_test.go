@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -58,7 +59,7 @@ func (s *testServer) RPFilterWarning(private netip.Addr) (string, error) {
 }
 func (s *testServer) RemoveAddress(context.Context, netip.Prefix) error { return nil }
 
-// fakeFirewall stands as the test says, on where nothing is said.
+// fakeFirewall reports the status that the test sets. By default, it reports success.
 type fakeFirewall struct{ s *testServer }
 
 func (f fakeFirewall) Set(order plan.Firewall) {
@@ -66,9 +67,24 @@ func (f fakeFirewall) Set(order plan.Firewall) {
 	defer f.s.world.mu.Unlock()
 	f.s.guarded = order
 }
+
+// Run takes a moment for each attempt, and retries a failure like the real firewall.
 func (f fakeFirewall) Run(ctx context.Context, report func(member.FirewallStatus)) error {
-	report(f.s.firewall)
-	<-ctx.Done()
+	for pause := 10 * time.Millisecond; session.Sleep(ctx, pause) == nil; pause = 30 * time.Second {
+		f.s.world.mu.Lock()
+		failure, order := f.s.firewall, f.s.guarded
+		f.s.world.mu.Unlock()
+		switch {
+		case failure.State != "" && order.Wanted():
+			report(failure)
+			continue
+		case order.On:
+			report(member.FirewallStatus{State: member.FirewallOn})
+		default:
+			report(member.FirewallStatus{State: member.FirewallOff, Reason: order.Why})
+		}
+		<-ctx.Done()
+	}
 	return ctx.Err()
 }
 

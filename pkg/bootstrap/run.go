@@ -59,7 +59,7 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return err
 	}
 	background(a.routing.Network.Reconcile)
-	background(a.routing.Network.RunFirewall)
+	work.Go(func() error { return a.routing.Network.RunFirewall(ctx, a.formation.Fitness.Recheck) })
 	background(a.session.Preparation.Run)
 
 	a.session.Board.Enter(member.RollCall)
@@ -160,14 +160,12 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 
 // becomeNode blocks until this server has initialised or joined the cluster.
 func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election.Decree, role member.Role) error {
-	if _, restores := a.restore.Rebuilder.Pending(); d.Phase == election.PhaseSealed && !a.session.HasNode() && !restores {
-		// An agent upgrade needs its systemd unit, which host preparation installs.
-		if err := a.session.Preparation.Await(ctx); err != nil {
-			return err
-		}
-		if err := a.rollout.Follower.CatchUp(ctx, d); err != nil {
-			return err
-		}
+	if err := a.catchUp(ctx, d); err != nil {
+		return err
+	}
+	// A new spec revision may turn the firewall off.
+	if err := a.formation.Node.AwaitFirewall(ctx, a.catchUp); err != nil {
+		return err
 	}
 	if !d.Mine && role != member.ControlPlane {
 		return a.formation.Node.JoinWorker(ctx, d)
@@ -190,6 +188,18 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 		work.Go(func() error { return a.routing.Assigner.Run(ctx) })
 	}
 	return err
+}
+
+// catchUp adopts the spec revision and the agent of a sealed cluster before this server joins it.
+func (a *Agent) catchUp(ctx context.Context, d election.Decree) error {
+	if _, restores := a.restore.Rebuilder.Pending(); d.Phase != election.PhaseSealed || a.session.HasNode() || restores {
+		return nil
+	}
+	// An agent upgrade needs its systemd unit, which host preparation installs.
+	if err := a.session.Preparation.Await(ctx); err != nil {
+		return err
+	}
+	return a.rollout.Follower.CatchUp(ctx, d)
 }
 
 // applyAddons runs concurrently with joins, because a node is not Ready until the pod network add-on is

@@ -8,13 +8,10 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"math/big"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/mustermetal/muster/pkg/member"
 )
 
 // makeTestCA stands for the cluster CA that a server makes beforehand.
@@ -29,22 +26,6 @@ func makeTestCA() []byte {
 		panic(err)
 	}
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-// Ports that cannot be guarded hold nothing up, and status says that they are open.
-func TestFirewallThatFails(t *testing.T) {
-	inWorld(t, 1, 0, func(t *testing.T, w *world) {
-		s := w.named("cp1")
-		s.firewall = member.FirewallStatus{State: member.FirewallFailed, Reason: "nft is not installed"}
-		w.boot("cp1")
-		w.formed(time.Minute, "cp1")
-		if got := s.agent().session.Board.Read().Network.Firewall; got != s.firewall {
-			t.Errorf("status %+v", got)
-		}
-		if !slices.Contains(s.guarded.APIServer, netip.MustParseAddr("203.0.113.10")) {
-			t.Errorf("the order knows no Elastic IP: %+v", s.guarded)
-		}
-	})
 }
 
 func TestForms(t *testing.T) {

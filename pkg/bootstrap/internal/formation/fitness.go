@@ -13,12 +13,12 @@ import (
 // FitnessWatcher checks whether this server is currently fit to lead.
 type FitnessWatcher struct {
 	*session.Session
-	wake       chan struct{} // capacity 1; signalled when the votes or the leader change
+	wake       chan struct{} // capacity 1; signalled when the votes, the leader or the firewall change
 	readySince time.Time     // when all checks except the clock check first passed
 }
 
-// recheck triggers an immediate clock check.
-func (f *FitnessWatcher) recheck() {
+// Recheck triggers an immediate check.
+func (f *FitnessWatcher) Recheck() {
 	select {
 	case f.wake <- struct{}{}:
 	default: // a check is already pending
@@ -56,6 +56,10 @@ func (f *FitnessWatcher) Run(ctx context.Context) error {
 
 func (f *FitnessWatcher) check(ctx context.Context) election.Fitness {
 	fit := election.Fitness{LeaderFit: f.Self.Eligible}
+	// Stay out of the election, because an unfit leader would delay the others until it abdicates.
+	if err := missingFirewall(f.Session); err != nil {
+		fit.LeaderFit, fit.Reasons = false, []string{err.Error()}
+	}
 	if err := plan.RangesApart(f.Cluster.Spec.Kubernetes, f.Self.Device); err != nil {
 		fit.Reasons = append(fit.Reasons, err.Error())
 	}

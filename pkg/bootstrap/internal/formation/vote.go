@@ -149,7 +149,7 @@ func (v *Voter) decreeChanged(d election.Decree) {
 	v.logDecree(d)
 	v.Board.Update(func(s *member.Status) {
 		if s.Decree.Votes != d.Votes || s.Decree.Leader != d.Leader.Inst {
-			v.fitness.recheck()
+			v.fitness.Recheck()
 		}
 		s.Decree = member.Decree{
 			State: string(d.Phase), Epoch: d.Epoch, Leader: d.Leader.Inst, LeaderName: d.Leader.Name,

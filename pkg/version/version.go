@@ -42,6 +42,24 @@ func describe(info *debug.BuildInfo) Build {
 	}
 }
 
+// builtBy is set to "dist" by images/dist.sh.
+var builtBy string
+
+// IsRelease reports whether this program belongs to a published release: it was built from an
+// unmodified tag, by make dist or go install. This().Version is then the tag.
+func IsRelease() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && isRelease(info.Main, builtBy)
+}
+
+// tag matches a version without a suffix such as +dirty.
+var tag = regexp.MustCompile(`^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$`)
+
+func isRelease(main debug.Module, builtBy string) bool {
+	// Only go install records the module's checksum.
+	return tag.MatchString(main.Version) && !pseudoVersion.MatchString(main.Version) && (builtBy == "dist" || main.Sum != "")
+}
+
 // pseudoVersion matches the timestamp and abbreviated hash that end the version of an
 // untagged commit.
 var pseudoVersion = regexp.MustCompile(`[-.][0-9]{14}-([0-9a-f]{12})$`)

@@ -43,3 +43,23 @@ func TestVersionAndCommit(t *testing.T) {
 		})
 	}
 }
+
+func TestIsRelease(t *testing.T) {
+	for _, tt := range []struct {
+		name, version, sum, builtBy string
+		want                        bool
+	}{
+		{"make dist of a tag", "v0.1.0", "", "dist", true},
+		{"make dist of a release candidate", "v1.0.0-rc.1", "", "dist", true},
+		{"go install of a tag", "v0.1.0", "h1:x", "", true},
+		{"make build of a tag", "v0.1.0", "", "", false},
+		{"make dist of a modified tag", "v0.1.0+dirty", "", "dist", false},
+		{"make dist of an untagged commit", "v0.1.1-0.20261227000347-643aa9d4c23c", "", "dist", false},
+		{"go install of an untagged commit", "v0.0.0-20261227000347-643aa9d4c23c", "h1:x", "", false},
+		{"no git history", "(devel)", "", "dist", false},
+	} {
+		if got := isRelease(debug.Module{Version: tt.version, Sum: tt.sum}, tt.builtBy); got != tt.want {
+			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)
+		}
+	}
+}

@@ -1,7 +1,6 @@
 #!/bin/bash
 # Builds what a release holds: the agent for the servers' architectures, the
-# generator for people's machines, packages of both, and their checksums in one list, from which
-# `userdata lock` pins the agent.
+# generator for people's machines, packages of both, and their checksums in one list.
 #
 #   images/dist.sh DIR            build into DIR
 #   images/dist.sh --check DIR    build the same commit again, in another directory
@@ -33,11 +32,17 @@ agent() {
 	)
 }
 
+# userdata knows the checksums and sizes of the agents that were built with it, so that
+# `userdata lock` pins them without trusting a download.
 generator() {
-	local os=$1 arch=$2 out=$3 end=
+	local os=$1 arch=$2 out=$3 end='' agents='' file
+	for file in "$out"/bootstrap_linux_*; do
+		agents+=${agents:+,}${file##*_}:$(sha256sum <"$file" | cut -d' ' -f1):$(stat -c %s "$file")
+	done
+	local stamps="-X main.releasedAgents=$agents -X github.com/mustermetal/muster/pkg/version.builtBy=dist"
 	[ "$os" != windows ] || end=.exe
 	env CGO_ENABLED=0 GOFLAGS= GOOS="$os" GOARCH="$arch" \
-		go build -trimpath -buildvcs="$(vcs)" -ldflags '-s -w -buildid=' -o "$out/userdata_${os}_$arch$end" ./cmd/userdata
+		go build -trimpath -buildvcs="$(vcs)" -ldflags "-s -w -buildid= $stamps" -o "$out/userdata_${os}_$arch$end" ./cmd/userdata
 }
 
 build() {

@@ -25,10 +25,11 @@ type imageArchive struct {
 	arch    string
 	written map[v1.Hash]bool
 	named   []v1.Descriptor
+	open    func(v1.Layer) (io.ReadCloser, error)
 }
 
-func newImageArchive(w io.Writer, arch string) *imageArchive {
-	return &imageArchive{tar: tar.NewWriter(w), arch: arch, written: map[v1.Hash]bool{}}
+func newImageArchive(w io.Writer, arch string, open func(v1.Layer) (io.ReadCloser, error)) *imageArchive {
+	return &imageArchive{tar: tar.NewWriter(w), arch: arch, open: open, written: map[v1.Hash]bool{}}
 }
 
 // add writes an image under the names by which the kubelet may ask for it.
@@ -115,7 +116,7 @@ func (a *imageArchive) image(one v1.Image) error {
 		if err != nil {
 			return err
 		}
-		if err := a.blob(d.Digest, d.Size, layer.Compressed); err != nil {
+		if err := a.blob(d.Digest, d.Size, func() (io.ReadCloser, error) { return a.open(layer) }); err != nil {
 			return err
 		}
 	}

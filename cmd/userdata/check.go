@@ -158,6 +158,7 @@ type summary struct {
 	PodNetwork    string   `json:"podNetwork,omitempty"` // that muster installs
 	Join          string   `json:"join,omitempty"`       // CA of the cluster that servers with this file join
 	formed        bool
+	agentFrom     string
 	idle          bool // no server runs ordinary pods
 }
 
@@ -182,6 +183,7 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 		Electors: e.N, Quorum: e.Q, MayBeAbsent: e.N - e.Q, MayBeFaulty: 2*e.Q - e.N - 1,
 		Bytes: len(data), Limit: platform.Holds(), AgentURLs: len(c.Spec.Agent.URLs), AgentPinned: []string{}, Locked: len(c.Lock),
 		Kubernetes: c.Spec.Kubernetes.Version, Endpoint: c.Spec.Kubernetes.Endpoint.Address,
+		agentFrom: c.Spec.Agent.From,
 		idle:      c.Spec.Servers.Expect == c.Spec.Servers.ControlPlanes && c.Spec.Servers.Workloads != cluster.WorkloadsAll,
 		Announced: c.Spec.Network.BGP.HoldsControlPlanes(), PodNetwork: c.Spec.Network.PodNetwork, Join: c.Spec.Join.CA,
 	}
@@ -285,7 +287,9 @@ func (s summary) String() string {
 	case s.AgentURLs > 0:
 		line("agent", "downloaded from %s, pinned for %s", count(s.AgentURLs, "URL"), strings.Join(s.AgentPinned, " and "))
 	case len(s.AgentPinned) > 0:
-		line("agent", "not downloaded: must be in the image, pinned for %s", strings.Join(s.AgentPinned, " and "))
+		line("agent", "no URL: must come from userdata serve, an ISO or the image; pinned for %s", strings.Join(s.AgentPinned, " and "))
+	case s.agentFrom == cluster.AgentFromRelease || s.agentFrom == cluster.AgentFromLocal:
+		line("agent", "not pinned yet (run userdata lock)")
 	default:
 		line("agent", "not downloaded: must be in the image")
 	}

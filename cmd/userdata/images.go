@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/name"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -99,11 +100,17 @@ func (l locker) neededImages(ctx context.Context, spec cluster.Spec, was, lock c
 
 // manifests are those of an add-on that the cluster file does not hold itself.
 func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) {
-	var text strings.Builder
 	switch {
 	case a.URL != "":
-		err := l.source.copy(ctx, &text, a.URL, a.SHA256)
-		return text.String(), err
+		_, err := l.source.tryEach(ctx, []string{a.URL}, func(s source, url string) error {
+			_, err := s.download(ctx, url, a.SHA256, "the cluster file")
+			return err
+		})
+		if err != nil {
+			return "", err
+		}
+		data, err := os.ReadFile(l.source.downloads.path(a.SHA256))
+		return string(data), err
 	case a.File != "":
 		data, err := os.ReadFile(filepath.Join(l.source.from, a.File))
 		if err != nil {
@@ -156,15 +163,14 @@ func (l locker) fetchKubeadm(ctx context.Context, spec cluster.Spec, lock cluste
 	if err != nil {
 		return err
 	}
-	var errs []error
-	for _, url := range artifact.At(runtime.GOARCH) {
-		err := replaceWith(to, 0o700, func(w io.Writer) error { return l.source.copy(ctx, w, url, digest.SHA256) })
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, err)
+	if err := r.cache(ctx, digest.SHA256); err != nil {
+		return err
 	}
-	return errors.Join(errs...)
+	program, err := os.ReadFile(l.source.downloads.path(digest.SHA256))
+	if err != nil {
+		return err
+	}
+	return replace(to, program, 0o700)
 }
 
 // archives pins one for each architecture. One that is pinned already is written again only
@@ -194,9 +200,11 @@ func (l locker) archives(ctx context.Context, spec cluster.Spec, images []cluste
 func (l locker) writeArchive(ctx context.Context, file string, images []cluster.LockedImage, arch string) (cluster.Digest, error) {
 	hash := sha256.New()
 	err := replaceWith(file, 0o644, func(w io.Writer) error {
-		archive := newImageArchive(io.MultiWriter(w, hash), arch)
+		archive := newImageArchive(io.MultiWriter(w, hash), arch, func(layer v1.Layer) (io.ReadCloser, error) { return l.source.layer(ctx, layer) })
+		l.source.progress.expect(len(images))
 		for n, i := range images {
 			fmt.Fprintf(l.Err, "%s for %s (%d of %d)\n", i.Name, arch, n+1, len(images))
+			end := l.source.progress.begin(i.Name)
 			top, err := l.source.image(ctx, i.Name, i.SHA256)
 			if err != nil {
 				return err
@@ -204,6 +212,7 @@ func (l locker) writeArchive(ctx context.Context, file string, images []cluster.
 			if err := archive.add(i.Name, top); err != nil {
 				return fmt.Errorf("%s: %w", i.Name, err)
 			}
+			end()
 		}
 		return archive.close()
 	})

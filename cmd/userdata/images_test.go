@@ -151,5 +151,6 @@ func TestLockImages(t *testing.T) {
 	}
 
 	g.files["/tool.yaml"] += "# another\n"
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	g.expect(cli.Data, "listing the images of add-on tool: MIRROR/tool.yaml has sha256 ", "lock")
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -14,21 +13,26 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 var lockCommand = cli.Command{
-	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--images] [--registry HOST] [--check | --list]", Words: cli.Any,
+	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--images] [--registry HOST] [--update] [--check | --list]", Words: cli.Any,
 	Summary: "pin the artifacts that servers install by sha256 in a lock file",
 	Help: `Downloads kubeadm, kubelet and kubectl for spec.kubernetes.version, containerd, runc,
 the CNI plugins, crictl, the agent and the files listed in spec.artifacts, for each
 architecture. Verifies each file against its published checksum, and writes
-cluster.lock.yaml next to cluster.yaml. Files that are already pinned are not
-downloaded again. If a file is unavailable or fails verification, nothing is written.
-Commit the lock file: userdata check and userdata render read it.
+cluster.lock.yaml next to cluster.yaml. If a file is unavailable or fails verification,
+nothing is written. Commit the lock file: userdata check and userdata render read it.
+
+Verified files are kept in muster/downloads in your cache directory, where userdata
+serve finds them, and are not downloaded again. Interrupted downloads are resumed,
+transient errors are retried, and a mirror that does not respond is skipped.
+
+spec.agent.from selects the agent: the release of this userdata, the local bootstrap
+binary that is installed next to it, or the one in the server image. The lock file keeps
+its release of the agent and its default versions until you pass --update.
 
 Digests of the pod network images are fetched from their registry, using your docker
 credentials if present. If servers get their images from archives, or only mirrors are
@@ -50,6 +54,7 @@ Examples:
   userdata lock --check                      # for CI: exits with 65 if the lock file is stale
   userdata lock --list | wget -x -P mirror -i -   # download files and checksums for a mirror
   userdata lock --from mirror
+  userdata lock --update                     # after installing a new release of userdata
   userdata lock --images                     # for air-gapped racks
 
 Exit codes: 0 success, 1 a file is unavailable, 64 usage error, 65 the cluster file
@@ -61,6 +66,7 @@ or lock file is invalid or missing, or a file fails verification.
 		check := set.Bool("check", false, "compare the lock file with the published files, without writing it")
 		list := set.Bool("list", false, "print the URLs of all files and their checksums, one per line")
 		images := set.Bool("images", false, "pin all container images and save them to archives")
+		update := set.Bool("update", false, "pin the agent and default versions of this userdata, instead of keeping those in the lock file")
 		registry := set.String("registry", "", "pull all images from this `host` (port and path are optional), as HOST/registry.k8s.io/pause")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -70,8 +76,9 @@ or lock file is invalid or missing, or a file fails verification.
 			if *check && *list {
 				return cli.Exit(cli.Usage, errors.New("--check and --list are mutually exclusive"))
 			}
-			l := locker{Streams: s, check: *check, images: *images, source: newSource(*from)}
-			l.source.registry = *registry
+			l := locker{Streams: s, check: *check, images: *images, update: *update, source: newSource(*from)}
+			l.source.registry, l.source.progress = *registry, newLockProgress(s.Err)
+			l.Err = l.source.progress
 			return l.run(ctx, named, *lock, *list)
 		}
 	},
@@ -112,8 +119,8 @@ func loadLock(file, given string) (l cluster.Lock, found bool, problems []cluste
 // locker makes a lock file.
 type locker struct {
 	cli.Streams
-	check, images bool
-	source        source
+	check, images, update bool
+	source                source
 }
 
 // run reads the cluster file without its lock, since that is what is to be made.
@@ -122,11 +129,8 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	if err != nil {
 		return err
 	}
-	if list {
-		return l.list(spec)
-	}
 	path := lockPath(file, given)
-	if path == "" {
+	if path == "" && !list {
 		return cli.Exit(cli.Usage, errors.New("--lock is required when the cluster file is read from standard input"))
 	}
 	// Commands that only read call it an error when the named file is missing.
@@ -134,23 +138,42 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	if err != nil && cli.CodeOf(err) != cli.Data {
 		return err
 	}
-	if show(l.Err, problems) > 0 {
+	if show(l.Err, problems) > 0 && !list {
 		return errReported
 	}
-	made, err := l.resolve(ctx, spec, was)
+	wanted, err := l.wanted(spec, was)
 	if err != nil {
 		return err
 	}
-	if l.images || len(was.Images) > 0 {
-		if made, err = l.withImages(ctx, spec, was, made, filepath.Dir(path)); err != nil {
-			return err
-		}
+	if list {
+		return l.list(spec, wanted)
+	}
+	made, err := l.pin(ctx, spec, wanted, was, filepath.Dir(path))
+	if err != nil {
+		return err
 	}
 	data, err := made.Marshal()
 	if err != nil {
 		return err
 	}
+	l.warnOfLock(spec, made)
 	return l.conclude(path, data, made)
+}
+
+// pin makes the new lock. dir is the lock file's directory.
+func (l locker) pin(ctx context.Context, spec cluster.Spec, wanted []cluster.Artifact, was cluster.Lock, dir string) (cluster.Lock, error) {
+	downloads, cleanup, err := openDownloads(l.Err)
+	if err != nil {
+		return cluster.Lock{}, err
+	}
+	defer cleanup()
+	l.source.downloads = downloads
+	defer l.source.progress.start()()
+	made, err := l.resolve(ctx, spec, wanted, was)
+	if err == nil && (l.images || len(was.Images) > 0) {
+		return l.withImages(ctx, spec, was, made, dir)
+	}
+	return made, err
 }
 
 // spec reads the cluster file. That nothing has a digest yet is no problem here.
@@ -170,7 +193,7 @@ func (l locker) spec(file string) (cluster.Spec, error) {
 }
 
 // list prints what a mirror must hold.
-func (l locker) list(spec cluster.Spec) error {
+func (l locker) list(spec cluster.Spec, wanted []cluster.Artifact) error {
 	for _, i := range spec.Network.Images() {
 		fmt.Fprintf(l.Err, "skipping container image %s: only files are listed\n", i)
 	}
@@ -178,14 +201,17 @@ func (l locker) list(spec cluster.Spec) error {
 	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
 		lines = spec.CalicoManifest()
 	}
-	for _, a := range spec.Wanted() {
-		if a.Image != "" {
+	for _, a := range wanted {
+		if a.Local {
+			fmt.Fprintln(l.Err, "skipping the agent: it is a local file")
+		}
+		if a.Image != "" || a.Local {
 			continue
 		}
-		for _, arch := range spec.Architectures() {
+		for _, arch := range a.Architectures {
 			for _, url := range a.At(arch) {
 				lines = append(lines, url)
-				if !a.Unpublished {
+				if !a.Unpublished && givenSum(spec, a, arch) == "" {
 					lines = append(lines, sumURL(url, a.Sums[len(a.Sums)-1], arch))
 				}
 			}
@@ -254,93 +280,4 @@ func replaceWith(path string, mode fs.FileMode, fill func(io.Writer) error) (err
 		return err
 	}
 	return os.Rename(f.Name(), path)
-}
-
-// parallel is how many files are fetched at once: enough to fill a line, few
-// enough for a mirror to bear.
-const parallel = 4
-
-// resolve finds every digest. All that went wrong is said, in the order of the
-// lock file.
-func (l locker) resolve(ctx context.Context, spec cluster.Spec, was cluster.Lock) (cluster.Lock, error) {
-	type job struct {
-		artifact cluster.Artifact
-		arch     string
-		digest   cluster.Digest
-		notes    []string
-		err      error
-	}
-	var jobs []*job
-	for _, a := range spec.Wanted() {
-		for _, arch := range spec.Architectures() {
-			jobs = append(jobs, &job{artifact: a, arch: arch})
-		}
-	}
-	var group errgroup.Group
-	group.SetLimit(parallel)
-	for _, j := range jobs {
-		group.Go(func() error {
-			pinned, _ := was.Find(j.artifact.Name)
-			if pinned.Version != j.artifact.Version || !slices.Equal(pinned.URLs, j.artifact.URLs) {
-				pinned = cluster.Pin{}
-			}
-			r := resolution{source: l.source, artifact: j.artifact, arch: j.arch, pinned: pinned.For(j.arch), check: l.check}
-			j.digest, j.err = r.resolve(ctx)
-			j.notes = r.notes
-			return nil
-		})
-	}
-	_ = group.Wait() // each job holds its own error
-	var errs []error
-	pins := map[string]*cluster.Pin{}
-	for _, j := range jobs {
-		for _, note := range j.notes {
-			fmt.Fprintf(l.Err, "%s %s: %s\n", j.artifact.Name, j.arch, note)
-		}
-		if j.err != nil {
-			errs = append(errs, fmt.Errorf("%s %s: %w", j.artifact.Name, j.arch, j.err))
-			continue
-		}
-		pin := pins[j.artifact.Name]
-		if pin == nil {
-			pin = &cluster.Pin{Name: j.artifact.Name, Version: j.artifact.Version, URLs: j.artifact.URLs}
-			pins[j.artifact.Name] = pin
-		}
-		pin.Set(j.arch, j.digest)
-	}
-	if own := spec.Agent.SHA256; len(errs) == 0 && pins[cluster.AgentArtifact] != nil {
-		errs = append(errs, ownPins(own, *pins[cluster.AgentArtifact])...)
-	}
-	if len(errs) > 0 {
-		return cluster.Lock{}, explain(errs)
-	}
-	var lock cluster.Lock
-	for _, p := range pins {
-		lock.Artifacts = append(lock.Artifacts, *p)
-	}
-	slices.SortFunc(lock.Artifacts, func(a, b cluster.Pin) int { return cmp.Compare(a.Name, b.Name) })
-	return lock, nil
-}
-
-// ownPins compares the agent with what the cluster file says of it.
-func ownPins(own map[string]string, pin cluster.Pin) (errs []error) {
-	for _, arch := range []string{"amd64", "arm64"} {
-		if sum := pin.For(arch).SHA256; own[arch] != "" && sum != "" && own[arch] != sum {
-			errs = append(errs, cli.Exit(cli.Data, fmt.Errorf("agent %s: sha256 is %s, but the cluster file specifies %s (spec.agent.sha256.%s)", arch, sum, own[arch], arch)))
-		}
-	}
-	return errs
-}
-
-// explain makes one error of many, with the exit code of the worst: no retry helps against
-// a file that is not what it must be.
-func explain(errs []error) error {
-	var b strings.Builder
-	b.WriteString("nothing was written:")
-	code := cli.Failed
-	for _, err := range errs {
-		fmt.Fprintf(&b, "\n  %v", err)
-		code = max(code, cli.CodeOf(err))
-	}
-	return cli.Exit(code, errors.New(b.String()))
 }

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -54,10 +55,10 @@ func tree() map[string]string {
 			files[p] = path.Base(p) + " itself"
 			files[p+suffix] = sum(files[p]) + "  " + path.Base(p) + "\n"
 		}
-		named("/github.com/containerd/containerd/releases/download/v2.3.4/containerd-2.3.4-linux-"+arch+".tar.gz", ".sha256sum")
+		named("/github.com/containerd/containerd/releases/download/v2.4.2/containerd-static-2.4.2-linux-"+arch+".tar.gz", ".sha256sum")
 		named("/github.com/containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-"+arch+"-v1.9.1.tgz", ".sha256")
 		named("/github.com/kubernetes-sigs/cri-tools/releases/download/v1.36.0/crictl-v1.36.0-linux-"+arch+".tar.gz", ".sha256")
-		const dir = "/github.com/opencontainers/runc/releases/download/v1.4.3/"
+		const dir = "/github.com/opencontainers/runc/releases/download/v1.6.1/"
 		files[dir+"runc."+arch] = "runc for " + arch
 		fmt.Fprintf(&runc, "%s *runc.%s\n", sum("runc for "+arch), arch)
 		files["/muster/bootstrap_linux_"+arch] = "agent for " + arch
@@ -65,7 +66,7 @@ func tree() map[string]string {
 		files["/images-"+arch+".tar"] = "images for " + arch
 	}
 	runc.WriteString("-----BEGIN PGP SIGNATURE-----\n\niQIzBAEB\n-----END PGP SIGNATURE-----\n")
-	files["/github.com/opencontainers/runc/releases/download/v1.4.3/runc.sha256sum"] = runc.String()
+	files["/github.com/opencontainers/runc/releases/download/v1.6.1/runc.sha256sum"] = runc.String()
 	files["/muster/SHA256SUMS"] = own.String()
 	return files
 }
@@ -81,11 +82,20 @@ type bench struct {
 }
 
 func newBench(t *testing.T) *bench {
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	override(t, &firstRetryDelay, time.Millisecond)
 	b := &bench{t: t, dir: t.TempDir(), files: tree(), asked: map[string]int{}}
 	b.server = httptest.NewServer(http.HandlerFunc(b.serve))
 	t.Cleanup(b.server.Close)
 	b.write("cluster.yaml", strings.ReplaceAll(lockedSpec, "@MIRROR@", b.server.URL))
 	return b
+}
+
+// override sets a package variable for the duration of a test.
+func override[T any](t *testing.T, variable *T, value T) {
+	was := *variable
+	*variable = value
+	t.Cleanup(func() { *variable = was })
 }
 
 // serialised by the handler's lock: resolve asks in parallel.
@@ -101,7 +111,7 @@ func (b *bench) serve(w http.ResponseWriter, r *http.Request) {
 	case !ok:
 		http.NotFound(w, r)
 	default:
-		_, _ = w.Write([]byte(body))
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(body))
 	}
 }
 
@@ -189,12 +199,14 @@ func TestLock(t *testing.T) {
 	if err := os.Remove(filepath.Join(b.dir, "cluster.lock.yaml")); err != nil {
 		t.Fatal(err)
 	}
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	if code, _, stderr := b.userdata("lock", "--from", filepath.Join(b.dir, "mirror")); code != 0 {
 		t.Fatalf("--from: exit %d, %s", code, stderr)
 	}
 	if diff := cmp.Diff(first, b.lock()); diff != "" {
 		t.Errorf("from a directory:\n%s", diff)
 	}
+	b.expectCached("kubelet for arm64")
 
 	// check and render read it; a changed version is said at its place.
 	if code, stdout, stderr := b.userdata("check"); code != 0 || !strings.Contains(stdout, "agent       downloaded from 1 URL, pinned for amd64 and arm64") ||
@@ -245,10 +257,10 @@ func TestLockFaults(t *testing.T) {
 				_, _ = w.Write([]byte("half"))
 			})
 		}, cli.Failed, "kubelet arm64: MIRROR" + kubelet + ": unexpected EOF after 4 bytes"},
-		{"the mirror is gone", func(b *bench) { b.server.Close() }, cli.Failed, "kubelet arm64: Get \"MIRROR" + kubelet + ".sha256\": dial tcp "},
+		{"the mirror is gone", func(b *bench) { b.server.Close() }, cli.Failed, "connect: connection refused"},
 		{"the agent is not the cluster file's", func(b *bench) {
 			b.write("cluster.yaml", strings.NewReplacer("@MIRROR@", b.server.URL, `ARCH"]}`+"\n  artifacts", `ARCH"], sha256: {amd64: `+kubeletSum+"}}\n  artifacts").Replace(lockedSpec))
-		}, cli.Data, ", but the cluster file specifies " + kubeletSum + " (spec.agent.sha256.amd64)"},
+		}, cli.Data, ", expected " + kubeletSum + " according to spec.agent.sha256.amd64"},
 		{"a release was replaced", func(b *bench) {
 			if code, _, stderr := b.userdata("lock"); code != 0 {
 				b.t.Fatal(stderr)
@@ -302,7 +314,7 @@ func TestLockCheck(t *testing.T) {
 	if code, _, stderr := b.userdata("lock"); code != 0 {
 		t.Fatal(stderr)
 	}
-	stale := strings.Replace(b.lock(), "version: v2.3.4", "version: v2.3.3", 1)
+	stale := strings.Replace(b.lock(), "version: v2.4.2", "version: v2.4.1", 1)
 	b.write("cluster.lock.yaml", stale)
 	code, _, stderr := b.userdata("lock", "--check")
 	if code != cli.Data || !strings.Contains(stderr, "cluster.lock.yaml is stale (line ") {

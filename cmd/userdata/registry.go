@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"os"
 	"strings"
 
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -22,8 +25,8 @@ const maxManifest = 4 << 20
 
 // image finds the digest of a container image: that of the list of its architectures, so
 // that servers of each pull theirs by it.
-func (r *resolution) image(ctx context.Context, url string) (cluster.Digest, error) {
-	list, err := r.manifest(ctx, url)
+func (r *resolution) image(ctx context.Context, s source, url string) (cluster.Digest, error) {
+	list, err := r.manifest(ctx, s, url)
 	if err != nil {
 		return cluster.Digest{}, err
 	}
@@ -50,17 +53,12 @@ func (r *resolution) image(ctx context.Context, url string) (cluster.Digest, err
 
 // manifest reads that list: from the registry that the image names, which may want a login
 // (docker login), or as a file, from a mirror or a directory.
-func (r *resolution) manifest(ctx context.Context, url string) ([]byte, error) {
+func (r *resolution) manifest(ctx context.Context, s source, url string) ([]byte, error) {
 	registry, _, _ := strings.Cut(r.artifact.Image, "/")
-	if r.source.registry == "" && r.source.from != "" || !strings.HasPrefix(url, "https://"+registry+"/v2/") {
-		body, err := r.source.open(ctx, url)
-		if err != nil {
-			return nil, err
-		}
-		data, err := io.ReadAll(io.LimitReader(body, maxManifest))
-		return data, errors.Join(err, body.Close())
+	if s.registry == "" && s.from != "" || !strings.HasPrefix(url, "https://"+registry+"/v2/") {
+		return s.read(ctx, url, maxManifest)
 	}
-	list, err := r.source.image(ctx, r.artifact.Image, "")
+	list, err := s.image(ctx, r.artifact.Image, "")
 	if err != nil {
 		return nil, err
 	}
@@ -82,11 +80,56 @@ func (s source) image(ctx context.Context, image, sum string) (*remote.Descripto
 	if ref = repository.Tag(ref.Identifier()); sum != "" {
 		ref = repository.Digest("sha256:" + sum)
 	}
-	top, err := remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(s.http.Transport), remote.WithAuthFromKeychain(authn.DefaultKeychain))
+	get := func(login authn.Authenticator) (*remote.Descriptor, error) {
+		return remote.Get(ref, remote.WithContext(ctx), remote.WithTransport(s.http.Transport), remote.WithAuth(login))
+	}
+	login := s.login(ctx, repository)
+	top, err := get(login)
+	// Some registries reject an expired login even for a public image.
+	if refused, ok := errors.AsType[*transport.Error](err); ok && login != authn.Anonymous && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden) {
+		if public, err := get(authn.Anonymous); err == nil {
+			return public, nil
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", image, err)
 	}
 	return top, nil
+}
+
+// layer opens an image layer through the download cache, so a failed run does not lose it.
+func (s source) layer(ctx context.Context, layer v1.Layer) (io.ReadCloser, error) {
+	sum, err := layer.Digest()
+	if err != nil {
+		return nil, err
+	}
+	if sum.Algorithm != "sha256" {
+		return layer.Compressed()
+	}
+	_, err = s.tryEach(ctx, []string{""}, func(s source, _ string) error {
+		_, err := s.downloads.get(download{url: "layer " + sum.String(), sum: sum.Hex, sumFrom: "its manifest", open: func(int64) (io.ReadCloser, int64, error) {
+			body, err := layer.Compressed() // the library retries until a response begins
+			return s.progress.counted(body), 0, err
+		}})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return os.Open(s.downloads.path(sum.Hex))
+}
+
+// login returns the user's Docker credentials for a repository. A broken credential helper must
+// not prevent access to public images.
+func (s source) login(ctx context.Context, repository name.Repository) authn.Authenticator {
+	login, err := authn.Resolve(ctx, authn.DefaultKeychain, repository)
+	if err != nil {
+		s.loginWarning.Do(func() {
+			s.progress.printf("warning: cannot read your Docker credentials (%q), so registries are accessed anonymously: for private images, correct credsStore or credHelpers in ~/.docker/config.json", err.Error())
+		})
+		return authn.Anonymous
+	}
+	return login
 }
 
 // repositoryOf is an image's name without tag and digest, as containerd spells it out.

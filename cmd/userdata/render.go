@@ -211,6 +211,7 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 		return err
 	}
 	warnOfReaders(s.Err, c)
+	warnOfImage(s.Err, c, r.format)
 	one := userdata.Server{Name: r.server, Role: member.Role(r.role)}
 	if r.list == "" {
 		if r.options.Format == userdata.Tree {

@@ -3,11 +3,8 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"regexp"
@@ -17,39 +14,80 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// resolution finds the digest of one artefact for one architecture.
+// resolution finds the digest of one artifact for one architecture.
 type resolution struct {
 	source   source
 	artifact cluster.Artifact
 	arch     string
-	pinned   cluster.Digest // what the lock file says; zero when it says nothing
-	check    bool           // do not download what is large
+	pinned   cluster.Digest // from the lock file; zero if it has none
+	given    string         // the sha256 in spec.agent.sha256, which replaces the published checksum
+	check    bool           // do not download large files
 	notes    []string
 }
 
-// resolve asks the URLs in order. The next one is asked only when one cannot be
-// had: a file that is not what was published ends it.
+// resolve returns the digest. Unless check is set, it also puts the file into the download cache.
 func (r *resolution) resolve(ctx context.Context) (cluster.Digest, error) {
-	var failures []string
-	for _, url := range r.artifact.At(r.arch) {
-		digest, err := r.ask(ctx, url)
-		switch {
-		case err == nil:
-			r.notes = append(r.notes, failures...)
-			return digest, nil
-		case cli.CodeOf(err) == cli.Data || ctx.Err() != nil:
-			return digest, err
-		}
-		failures = append(failures, err.Error())
+	digest, err := r.digest(ctx)
+	if err != nil || r.check || r.artifact.Image != "" {
+		return digest, err
 	}
-	return cluster.Digest{}, errors.New(strings.Join(failures, "; "))
+	// The pin is valid without the file, so a failure here only affects the commands that need it.
+	if err := r.cache(ctx, digest.SHA256); ctx.Err() != nil {
+		return digest, ctx.Err()
+	} else if err != nil {
+		r.notes = append(r.notes, fmt.Sprintf("pinned, but not in the download cache, which userdata serve and render --format iso read: %v", err))
+	}
+	return digest, nil
 }
 
-func (r *resolution) ask(ctx context.Context, url string) (cluster.Digest, error) {
-	if r.artifact.Image != "" {
-		return r.image(ctx, url)
+// cache downloads the file with a sha256, unless it is cached.
+func (r *resolution) cache(ctx context.Context, sum string) error {
+	if r.artifact.Name == cluster.AgentArtifact {
+		r.source.cacheInstalledAgent(r.arch, sum)
 	}
-	sum, at, err := r.publishedSum(ctx, url)
+	if _, cached := r.source.downloads.find(sum); cached {
+		return nil
+	}
+	_, err := r.source.tryEach(ctx, r.artifact.At(r.arch), func(s source, url string) error {
+		_, err := s.download(ctx, url, sum, "the pin")
+		return err
+	})
+	return err
+}
+
+func (r *resolution) digest(ctx context.Context) (digest cluster.Digest, err error) {
+	builtIn := builtInDigest(r.artifact, r.arch)
+	switch {
+	case r.given != "" && r.given == r.pinned.SHA256:
+		return r.pinned, nil
+	case builtIn.SHA256 != "" && r.pinned.SHA256 != "" && r.pinned != builtIn:
+		return digest, r.changed("this release of userdata", builtIn.SHA256)
+	case builtIn.SHA256 != "":
+		return builtIn, nil
+	case r.given != "" && r.check:
+		return cluster.Digest{SHA256: r.given, Size: 1}, nil // the lock file is stale, whatever the size
+	case r.given != "":
+		r.source.cacheInstalledAgent(r.arch, r.given)
+		if digest, cached := r.source.downloads.find(r.given); cached {
+			return digest, nil
+		}
+	}
+	failures, err := r.source.tryEach(ctx, r.artifact.At(r.arch), func(s source, url string) (err error) {
+		digest, err = r.ask(ctx, s, url)
+		return err
+	})
+	r.notes = append(r.notes, failures...)
+	return digest, err
+}
+
+func (r *resolution) ask(ctx context.Context, s source, url string) (cluster.Digest, error) {
+	if r.artifact.Image != "" {
+		return r.image(ctx, s, url)
+	}
+	if r.given != "" {
+		return s.download(ctx, url, r.given, "spec.agent.sha256."+r.arch)
+	}
+	sum, at, err := r.publishedSum(ctx, s, url)
 	switch {
 	case err != nil:
 		return cluster.Digest{}, err
@@ -61,10 +99,13 @@ func (r *resolution) ask(ctx context.Context, url string) (cluster.Digest, error
 		r.notes = append(r.notes, "no checksum is published, so the file was not verified")
 		return r.pinned, nil
 	case r.check:
-		// The pin is missing or another; which size it would have does not matter.
-		return cluster.Digest{SHA256: sum, Size: 1}, nil
+		return cluster.Digest{SHA256: sum, Size: 1}, nil // the lock file is stale, whatever the size
 	}
-	return r.download(ctx, url, sum, at)
+	digest, err := s.download(ctx, url, sum, at)
+	if err == nil && sum == "" {
+		r.notes = append(r.notes, fmt.Sprintf("no checksum found next to %s, so the file was not verified", url))
+	}
+	return digest, err
 }
 
 // changed refuses a release that is not what was pinned.
@@ -72,50 +113,22 @@ func (r *resolution) changed(at, sum string) error {
 	return cli.Exit(cli.Data, fmt.Errorf("the lock file pins sha256 %s, but %s now has %s; released files should not change: investigate, then remove the entry from the lock file to accept the new checksum", r.pinned.SHA256, at, sum))
 }
 
-// download reads the file once and compares it with its published checksum.
-func (r *resolution) download(ctx context.Context, url, sum, at string) (cluster.Digest, error) {
-	body, err := r.source.open(ctx, url)
-	if err != nil {
-		return cluster.Digest{}, err
-	}
-	defer body.Close()
-	hash := sha256.New()
-	size, err := io.Copy(hash, body)
-	if err != nil {
-		return cluster.Digest{}, fmt.Errorf("%s: %w after %d bytes", url, err, size)
-	}
-	have := hex.EncodeToString(hash.Sum(nil))
-	if sum == "" {
-		r.notes = append(r.notes, fmt.Sprintf("no checksum found next to %s, so the file was not verified", url))
-	} else if have != sum {
-		return cluster.Digest{}, cli.Exit(cli.Data, fmt.Errorf("%s has sha256 %s (%d bytes), expected %s according to %s", url, have, size, sum, at))
-	}
-	if size == 0 {
-		return cluster.Digest{}, cli.Exit(cli.Data, errors.New(url+" is empty"))
-	}
-	return cluster.Digest{SHA256: have, Size: size}, nil
-}
-
 // maxSums bounds a file of checksums; runc's, the longest known, has 3 KiB.
 const maxSums = 1 << 20
 
 // publishedSum finds the checksum beside a file and says where it was; "" when
 // there is none and none is needed.
-func (r *resolution) publishedSum(ctx context.Context, url string) (sum, at string, err error) {
+func (r *resolution) publishedSum(ctx context.Context, s source, url string) (sum, at string, err error) {
 	var failures []string
 	for _, name := range r.artifact.Sums {
 		at := sumURL(url, name, r.arch)
-		body, err := r.source.open(ctx, at)
+		data, err := s.read(ctx, at, maxSums)
 		if err != nil && (!errors.Is(err, fs.ErrNotExist) || ctx.Err() != nil) {
 			return "", at, err
 		}
 		if err != nil {
 			failures = append(failures, err.Error())
 			continue
-		}
-		data, err := io.ReadAll(io.LimitReader(body, maxSums))
-		if err = errors.Join(err, body.Close()); err != nil {
-			return "", at, fmt.Errorf("%s: %w", at, err)
 		}
 		sum, err := findSum(data, path.Base(url))
 		if err != nil {
@@ -125,6 +138,9 @@ func (r *resolution) publishedSum(ctx context.Context, url string) (sum, at stri
 	}
 	if r.artifact.Unpublished {
 		return "", "", nil
+	}
+	if r.artifact.Name == cluster.AgentArtifact && r.artifact.Version == "" {
+		failures = append(failures, "publish one of these files, or set spec.agent.sha256")
 	}
 	return "", "", fmt.Errorf("fetching the checksum: %s", strings.Join(failures, "; "))
 }

@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -12,17 +12,24 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
+	"sync"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 // source opens files by URL: over the network, from a disk, or, with --from, all
 // of them from one directory.
 type source struct {
-	from     string
-	registry string // is asked in place of all others
-	http     *http.Client
+	from         string
+	registry     string // is asked in place of all others
+	http         *http.Client
+	downloads    downloadDir
+	hosts        *hostHealth
+	progress     *lockProgress
+	loginWarning *sync.Once
+	hurry        bool // wait only mirrorTimeout for a response
 }
 
 // stall is how long a server may be silent before it counts as dead.
@@ -30,7 +37,7 @@ const stall = 30 * time.Second
 
 func newSource(from string) source {
 	dialer := net.Dialer{Timeout: stall}
-	return source{from: from, http: &http.Client{Transport: &http.Transport{
+	return source{from: from, hosts: &hostHealth{down: map[string]hostFailure{}}, progress: newLockProgress(io.Discard), loginWarning: new(sync.Once), http: &http.Client{Transport: &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		TLSHandshakeTimeout:   stall,
 		ResponseHeaderTimeout: stall,
@@ -62,56 +69,103 @@ func (c lively) Read(b []byte) (int, error) {
 // open opens a file; its error names it, and is fs.ErrNotExist when the server
 // says that there is none.
 func (s source) open(ctx context.Context, address string) (io.ReadCloser, error) {
+	body, _, err := s.openAt(ctx, address, 0)
+	return body, err
+}
+
+// openAt is open from an offset. start is 0 if the source cannot resume.
+func (s source) openAt(ctx context.Context, address string, offset int64) (body io.ReadCloser, start int64, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	switch {
 	case s.from != "":
-		return os.Open(filepath.Join(s.from, u.Host, filepath.FromSlash(u.Path)))
+		body, err = os.Open(filepath.Join(s.from, u.Host, filepath.FromSlash(u.Path)))
+		return body, 0, err
 	case u.Scheme == "file":
-		return os.Open(filepath.FromSlash(u.Path))
+		body, err = os.Open(filepath.FromSlash(u.Path))
+		return body, 0, err
+	case u.Scheme != "http" && u.Scheme != "https":
+		return nil, 0, fmt.Errorf("%s: userdata downloads only http, https and file URLs; add such a URL, or use --from", address)
+	}
+	response, err := s.request(ctx, address, offset)
+	if err != nil {
+		return nil, 0, err
+	}
+	code := response.StatusCode
+	switch {
+	case code == http.StatusOK:
+		return response.Body, 0, nil
+	case code == http.StatusPartialContent && strings.HasPrefix(response.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-", offset)):
+		return response.Body, offset, nil
+	}
+	_ = response.Body.Close() // the status says it all
+	err = statusError{address, code}
+	switch {
+	case offset > 0 && (code == http.StatusPartialContent || code == http.StatusRequestedRangeNotSatisfiable):
+		return s.openAt(ctx, address, 0)
+	case code >= http.StatusInternalServerError || code == http.StatusTooManyRequests || code == http.StatusRequestTimeout:
+		err = transientError{error: err}
+	}
+	return nil, 0, err
+}
+
+// request sends a GET request for a file from an offset.
+func (s source) request(ctx context.Context, address string, offset int64) (*http.Response, error) {
+	if s.hurry {
+		var cancel context.CancelCauseFunc
+		ctx, cancel = context.WithCancelCause(ctx) // after a response, it ends with its parent
+		timeout := mirrorTimeout
+		defer time.AfterFunc(timeout, func() { cancel(fmt.Errorf("no response within %s", timeout)) }).Stop()
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
 	if err != nil {
 		return nil, err
 	}
-	response, err := s.http.Do(request)
-	if err != nil {
-		return nil, err // it names method and URL
+	if offset > 0 {
+		request.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
-	if response.StatusCode == http.StatusOK {
-		return response.Body, nil
+	response, err := s.http.Do(request) // an error names the method and URL
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); err != nil && !untrusted {
+		return nil, transientError{error: unreachableError{err}}
 	}
-	_ = response.Body.Close() // the status says it all
-	return nil, statusError{address, response.Status, response.StatusCode}
+	return response, err
 }
 
-// copy writes a file to w, and fails at its end unless it has that sha256.
-func (s source) copy(ctx context.Context, w io.Writer, address, sum string) error {
+// read returns at most limit bytes of a small file.
+func (s source) read(ctx context.Context, address string, limit int64) ([]byte, error) {
 	body, err := s.open(ctx, address)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer body.Close()
-	hash := sha256.New()
-	if _, err := io.Copy(io.MultiWriter(w, hash), body); err != nil {
-		return fmt.Errorf("%s: %w", address, err)
+	data, err := io.ReadAll(io.LimitReader(body, limit))
+	if err != nil && !isFileError(err) {
+		err = transientError{error: fmt.Errorf("%s: %w", address, err)}
 	}
-	if have := fmt.Sprintf("%x", hash.Sum(nil)); have != sum {
-		return cli.Exit(cli.Data, fmt.Errorf("%s has sha256 %s, expected %s", address, have, sum))
-	}
-	return nil
+	return data, err
+}
+
+// download puts a file into the download cache. sum is its sha256 according to sumFrom, or "".
+func (s source) download(ctx context.Context, address, sum, sumFrom string) (cluster.Digest, error) {
+	return s.downloads.get(download{url: address, sum: sum, sumFrom: sumFrom, open: func(offset int64) (io.ReadCloser, int64, error) {
+		body, start, err := s.openAt(ctx, address, offset)
+		return s.progress.counted(body), start, err
+	}})
 }
 
 // statusError is an answer without the file.
 type statusError struct {
-	url, status string
-	code        int
+	url  string
+	code int
 }
 
-func (e statusError) Error() string { return e.url + ": HTTP status " + e.status }
+func (e statusError) Error() string {
+	return fmt.Sprintf("%s: HTTP status %d %s", e.url, e.code, http.StatusText(e.code))
+}
 
+// Is counts 403 as a missing file: S3 answers with it if the client may not list the bucket.
 func (e statusError) Is(target error) bool {
-	return target == fs.ErrNotExist && (e.code == http.StatusNotFound || e.code == http.StatusGone)
+	return target == fs.ErrNotExist && (e.code == http.StatusNotFound || e.code == http.StatusGone || e.code == http.StatusForbidden)
 }

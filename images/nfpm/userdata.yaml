@@ -10,6 +10,7 @@ description: |-
   generates user-data that turns bare-metal servers into a Kubernetes cluster
   It validates a cluster file, pins the artifacts that servers install, and
   renders user-data for cloud-init or Ignition.
+suggests: [muster-bootstrap] # the agent for spec.agent.from: local
 deb: {fields: {Source: muster}}
 rpm: {buildhost: muster}
 contents:

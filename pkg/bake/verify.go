@@ -52,6 +52,9 @@ func (l layer) compare(pins []cluster.Pin) (findings []Finding, err error) {
 	}
 	for _, p := range pins {
 		want := p.For(arch).SHA256
+		if want == "" && p.Name == cluster.AgentArtifact { // it may be pinned for one architecture only
+			continue
+		}
 		if want == "" {
 			return nil, fmt.Errorf("the image is for %s, but the lock file does not pin %s for that architecture; add it to spec.artifacts.architectures and run userdata lock", arch, p.Name)
 		}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -9,13 +10,14 @@ import (
 type AgentSource struct {
 	// From is the source of the agent if no URLs are set. `release` is a published muster release.
 	// `local` is the bootstrap binary that is installed next to userdata. `image` means that the
-	// server image includes the agent.
+	// server image includes the agent. If unset, a new lock file pins `release` when userdata is a
+	// released build and `local` otherwise, and an existing lock file keeps its source.
 	From string `yaml:"from,omitempty" allowed:"release local image"`
 	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64. Any scheme
 	// that curl or wget supports is allowed, because the sha256 is verified.
 	URLs []string `yaml:"urls,omitempty"`
 	// SHA256 maps each architecture (amd64, arm64) to the agent's SHA-256 checksum, as 64 hex
-	// digits.
+	// digits. `userdata lock` pins the agent only for these architectures.
 	SHA256 map[string]string `yaml:"sha256,omitempty"`
 }
 
@@ -26,9 +28,63 @@ const (
 	AgentFromImage   = "image"
 )
 
+// Paths of the agent below a mirror: in a release, and as userdata serve offers a local build.
+const (
+	agentReleases  = "github.com/mustermetal/muster/releases/download/VERSION/bootstrap_linux_ARCH"
+	localAgentPath = "muster/local/bootstrap_linux_ARCH"
+)
+
+// agentArtifact returns the agent to pin. It returns false if the agent comes from the image, or
+// from a release that neither the cluster file nor the lock file names.
+func (s Spec) agentArtifact(lock Lock) (Artifact, bool) {
+	a := Artifact{Name: AgentArtifact, Version: s.Artifacts.Versions.Agent, Sums: sumsOfOwn, Architectures: s.Architectures()}
+	pin, _ := lock.Find(AgentArtifact)
+	from := s.Agent.From
+	if from == "" && len(s.Agent.SHA256) == 0 { // a sha256 without a source is that of the image's agent
+		from = pin.agentSource()
+	}
+	switch {
+	case len(s.Agent.URLs) > 0:
+		a.URLs = s.Agent.URLs
+	case a.Version != "":
+		a.URLs = s.mirrored(agentReleases, a.Version)
+	case from == AgentFromRelease && pin.agentSource() == AgentFromRelease:
+		a.Version, a.URLs = pin.Version, s.mirrored(agentReleases, pin.Version)
+	case from == AgentFromLocal:
+		// A local build is usually for one architecture, so the default of both is not required.
+		a.Local, a.Sums, a.URLs, a.Architectures = true, nil, s.onOwnMirrors(localAgentPath), s.Artifacts.Architectures
+	default:
+		return Artifact{}, false
+	}
+	named := slices.DeleteFunc(slices.Clone(s.Architectures()), func(arch string) bool { return s.Agent.SHA256[arch] == "" })
+	if len(named) > 0 {
+		a.Architectures = named
+	}
+	return a, true
+}
+
+// agentSource returns the value of spec.agent.from that results in this pin, or "" if none does.
+func (p Pin) agentSource() string {
+	endsWith := func(path string) bool { return len(p.URLs) > 0 && strings.HasSuffix(p.URLs[0], "/"+path) }
+	switch {
+	case releaseWord.MatchString(p.Version) && endsWith(strings.Replace(agentReleases, "VERSION", p.Version, 1)):
+		return AgentFromRelease
+	case p.Name == AgentArtifact && p.Version == "" && (len(p.URLs) == 0 || endsWith(localAgentPath)):
+		return AgentFromLocal
+	}
+	return ""
+}
+
 func (v *validator) agent() {
 	const at = "spec.agent"
 	a := v.Spec.Agent
+	switch release := v.Spec.Artifacts.Versions.Agent; {
+	case a.From != AgentFromLocal && a.From != AgentFromImage:
+	case release != "":
+		v.errorf(at+".from", "set from: release, or remove spec.artifacts.versions.agent", "is %s, but spec.artifacts.versions.agent selects release %q", a.From, abbreviate(release))
+	case a.From == AgentFromImage && len(a.URLs) > 0:
+		v.errorf(at+".from", "remove from or urls", "is image, but spec.agent.urls makes servers download the agent")
+	}
 	for _, arch := range sortedKeys(a.SHA256) {
 		p := at + ".sha256." + arch
 		if arch != "amd64" && arch != "arm64" {

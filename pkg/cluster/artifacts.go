@@ -27,14 +27,15 @@ type Artifacts struct {
 }
 
 // ArtifactVersions sets the versions of components other than Kubernetes. For Kubernetes, set
-// kubernetes.version. The defaults are the versions that this muster release was built for.
+// kubernetes.version. The defaults are the versions that this muster release is tested with. A
+// lock file keeps the defaults of an earlier release until you run `userdata lock --update`.
 type ArtifactVersions struct {
-	// Agent is the muster release to install. If unset, the agent comes from agent.urls or from
-	// the server image.
+	// Agent is the muster release to install. If unset, spec.agent determines the
+	// agent.
 	Agent string `yaml:"agent,omitempty"`
-	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.3.4.
+	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.4.2.
 	Containerd string `yaml:"containerd,omitempty"`
-	// Runc is the runc version. Default: v1.4.3.
+	// Runc is the runc version. Default: v1.6.1.
 	Runc string `yaml:"runc,omitempty"`
 	// CNIPlugins is the containernetworking/plugins version. Default: v1.9.1.
 	CNIPlugins string `yaml:"cniPlugins,omitempty"`
@@ -120,6 +121,10 @@ type Artifact struct {
 	// Image is the container image whose list of architectures is at the URLs, "" for a
 	// file.
 	Image string
+	// Architectures are those for which the lock file must have a digest.
+	Architectures []string
+	// Local is set for the agent that is installed next to userdata. Its URLs are only for servers.
+	Local bool
 }
 
 // At is where the file for an architecture is, for each URL.
@@ -131,23 +136,6 @@ func (a Artifact) At(arch string) []string {
 	return at
 }
 
-// published says where projects put their releases (VERSION with its v, NUMBER
-// without) and the checksums of them. Sources: kubernetes.io/releases/download; the
-// release assets of each project on GitHub. The file of runc is one list, signed
-// in clear text; the others hold one digest, with or without the file's name.
-var published = []struct{ name, path, sums string }{
-	{"cni-plugins", "github.com/containernetworking/plugins/releases/download/VERSION/cni-plugins-linux-ARCH-VERSION.tgz", "FILE.sha256"},
-	{"containerd", "github.com/containerd/containerd/releases/download/VERSION/containerd-NUMBER-linux-ARCH.tar.gz", "FILE.sha256sum"},
-	{"crictl", "github.com/kubernetes-sigs/cri-tools/releases/download/VERSION/crictl-VERSION-linux-ARCH.tar.gz", "FILE.sha256"},
-	{"kubeadm", "dl.k8s.io/release/VERSION/bin/linux/ARCH/kubeadm", "FILE.sha256"},
-	{"kubectl", "dl.k8s.io/release/VERSION/bin/linux/ARCH/kubectl", "FILE.sha256"},
-	{"kubelet", "dl.k8s.io/release/VERSION/bin/linux/ARCH/kubelet", "FILE.sha256"},
-	{"runc", "github.com/opencontainers/runc/releases/download/VERSION/runc.ARCH", "runc.sha256sum"},
-}
-
-// agentReleases is where muster's own releases are, as `make dist` lays them.
-const agentReleases = "github.com/mustermetal/muster/releases/download/VERSION/bootstrap_linux_ARCH"
-
 // sumsOfOwn are the checksum files that people put beside their own files; make
 // dist writes the last one.
 var sumsOfOwn = []string{"FILE.sha256", "FILE.sha256sum", "SHA256SUMS"}
@@ -158,29 +146,23 @@ const AgentArtifact = "agent"
 // ImageArtifact is the name of an archive of images in a lock file.
 func ImageArtifact(name string) string { return "images-" + name }
 
-// Wanted lists what a cluster needs pinned, sorted by name.
-func (s Spec) Wanted() []Artifact {
-	versions := s.Artifacts.Versions
-	version := map[string]string{
-		"kubeadm": s.Kubernetes.Version, "kubectl": s.Kubernetes.Version, "kubelet": s.Kubernetes.Version,
-		// 2.3 is supported until April 2028. Source: containerd's RELEASES.md.
-		"containerd": or(versions.Containerd, "v2.3.4"), "runc": or(versions.Runc, "v1.4.3"),
-		"cni-plugins": or(versions.CNIPlugins, "v1.9.1"), "crictl": or(versions.Crictl, "v1.36.0"),
-	}
-	var list []Artifact
-	switch {
-	case len(s.Agent.URLs) > 0:
-		list = append(list, Artifact{Name: AgentArtifact, Version: versions.Agent, URLs: s.Agent.URLs, Sums: sumsOfOwn})
-	case versions.Agent != "":
-		list = append(list, Artifact{Name: AgentArtifact, Version: versions.Agent, URLs: s.mirrored(agentReleases, versions.Agent), Sums: sumsOfOwn})
-	}
-	for _, p := range published {
-		list = append(list, Artifact{Name: p.name, Version: version[p.name], URLs: s.mirrored(p.path, version[p.name]), Sums: []string{p.sums}})
-	}
+// Wanted lists what a cluster needs pinned in a new lock file, sorted by name.
+func (s Spec) Wanted() []Artifact { return s.WantedWith(Lock{}) }
+
+// WantedWith is Wanted for a cluster that has a lock file. Where the cluster file leaves a choice
+// to userdata, the choice in the lock file stands, so that a new release does not make it stale.
+func (s Spec) WantedWith(lock Lock) []Artifact {
+	list := s.components(lock)
 	for _, image := range s.Artifacts.Images {
 		list = append(list, Artifact{Name: ImageArtifact(image.Name), URLs: image.URLs, Sums: sumsOfOwn, Unpublished: true})
 	}
 	list = append(list, s.images()...)
+	for i := range list {
+		list[i].Architectures = s.Architectures()
+	}
+	if agent, ok := s.agentArtifact(lock); ok {
+		list = append(list, agent)
+	}
 	slices.SortFunc(list, func(a, b Artifact) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
@@ -209,6 +191,11 @@ func (s Spec) mirrored(path, version string) []string {
 		}
 	}
 	return urls
+}
+
+// onOwnMirrors returns the URLs of a file that has no publisher.
+func (s Spec) onOwnMirrors(path string) []string {
+	return slices.DeleteFunc(s.mirrored(path, ""), func(u string) bool { return u == "https://"+path })
 }
 
 func or(word, other string) string {

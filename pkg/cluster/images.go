@@ -31,11 +31,11 @@ func (s Spec) ArchiveOf(images []LockedImage) Artifact {
 		fmt.Fprintln(hash, i.Name, i.SHA256)
 	}
 	file := fmt.Sprintf("images-%x-ARCH.tar", hash.Sum(nil)[:6])
-	urls := slices.DeleteFunc(s.mirrored(file, ""), func(u string) bool { return u == "https://"+file })
+	urls := s.onOwnMirrors(file)
 	if len(urls) == 0 { // nobody publishes it: it is baked, or laid here by hand
 		urls = []string{"file:///var/cache/muster/" + file}
 	}
-	return Artifact{Name: AllImages, Version: s.Kubernetes.Version, URLs: urls}
+	return Artifact{Name: AllImages, Version: s.Kubernetes.Version, URLs: urls, Architectures: s.Architectures()}
 }
 
 // APIServerImage stands for those that kubeadm lists: a lock file that has it has the others.

@@ -29,8 +29,9 @@ type Pin struct {
 	Name string `yaml:"name" required:"true" example:"kubelet"`
 	// Version is the version of the artifact. Empty for unversioned files.
 	Version string `yaml:"version,omitempty"`
-	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64.
-	URLs  []string `yaml:"urls" required:"true" example:"[https://dl.k8s.io/release/v1.36.3/bin/linux/ARCH/kubelet]"`
+	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64. Only
+	// the agent may have none.
+	URLs  []string `yaml:"urls,omitempty"`
 	AMD64 Digest   `yaml:"amd64,omitempty"`
 	ARM64 Digest   `yaml:"arm64,omitempty"`
 }
@@ -103,6 +104,9 @@ func (v *validator) pins(path string, list []Pin) {
 func (v *validator) pin(at string, p Pin) {
 	const remedy = "remove this block and run `userdata lock`"
 	v.name(at+".name", p.Name)
+	if len(p.URLs) == 0 && p.Name != AgentArtifact {
+		v.missing(at+".urls", remedy)
+	}
 	for j, u := range p.URLs {
 		if p.Name != AgentArtifact { // curl and wget fetch that one
 			v.artifactURL(index(at+".urls", j), u, remedy)
@@ -148,7 +152,10 @@ func (v *validator) apply(lock *Lock) {
 	if v.Spec.Kubernetes.Version == "" || !v.fine("spec.kubernetes.version", "spec.artifacts", "spec.agent.urls") {
 		return
 	}
-	wanted := v.Spec.Wanted()
+	wanted := v.Spec.WantedWith(*lock)
+	if v.Spec.Agent.From == AgentFromRelease && !slices.ContainsFunc(wanted, func(a Artifact) bool { return a.Name == AgentArtifact }) {
+		v.errorf("spec.agent.from", "run `userdata lock` and review the changes", "the lock file does not pin a release of the agent")
+	}
 	if len(lock.Images) > 0 {
 		wanted = append(wanted, v.Spec.ArchiveOf(lock.Images))
 	}
@@ -161,9 +168,9 @@ func (v *validator) apply(lock *Lock) {
 		case pin.Version != want.Version:
 			stale = fmt.Sprintf("pins %s %s, expected %s", pin.Name, or(pin.Version, "without a version"), or(want.Version, "none"))
 		case !slices.Equal(pin.URLs, want.URLs):
-			stale = fmt.Sprintf("pins %s from %s, expected %s", pin.Name, strings.Join(pin.URLs, " "), strings.Join(want.URLs, " "))
+			stale = fmt.Sprintf("pins %s from %s, expected %s", pin.Name, or(strings.Join(pin.URLs, " "), "no URL"), or(strings.Join(want.URLs, " "), "none"))
 		}
-		for _, arch := range v.Spec.Architectures() {
+		for _, arch := range want.Architectures {
 			if stale == "" && pin.For(arch).SHA256 == "" {
 				stale = fmt.Sprintf("has no digest for %s on %s", pin.Name, arch)
 			}

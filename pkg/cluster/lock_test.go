@@ -55,7 +55,7 @@ func TestLockFile(t *testing.T) {
 	}
 	block := `- name: containerd
     version: v2.3.5
-    urls: ['http://10.0.0.5/mirror/github.com/containerd/containerd/releases/download/v2.3.5/containerd-2.3.5-linux-ARCH.tar.gz', 'https://github.com/containerd/containerd/releases/download/v2.3.5/containerd-2.3.5-linux-ARCH.tar.gz']
+    urls: ['http://10.0.0.5/mirror/github.com/containerd/containerd/releases/download/v2.3.5/containerd-static-2.3.5-linux-ARCH.tar.gz', 'https://github.com/containerd/containerd/releases/download/v2.3.5/containerd-static-2.3.5-linux-ARCH.tar.gz']
     amd64:
       sha256: ` + sum + `
       size: 42

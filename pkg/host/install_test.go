@@ -73,7 +73,7 @@ func locked() []cluster.Pin {
 func lockedHost(t *testing.T) (*Host, *machine, *mirror) {
 	h, m := setUp(t)
 	m.versions = map[string]string{
-		"containerd": "containerd github.com/containerd/containerd/v2 v2.3.4 0123456\n", "crictl": "crictl version v1.36.0\n", "kubelet": "Kubernetes v1.36.3\n",
+		"containerd": "containerd github.com/containerd/containerd/v2 " + cluster.DefaultVersions().Containerd + " 0123456\n", "crictl": "crictl version v1.36.0\n", "kubelet": "Kubernetes v1.36.3\n",
 	}
 	m.lay(layout.Artifacts+"/x", "")
 	a := &mirror{root: m.root, files: map[string][]string{

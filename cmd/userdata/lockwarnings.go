@@ -1,0 +1,65 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/mustermetal/muster/pkg/cluster"
+)
+
+// warnOfImage warns about everything that user-data in this format does not deliver to a server.
+func warnOfImage(w io.Writer, c cluster.Cluster, format string) {
+	agent := c.Spec.Agent
+	if len(c.Lock) == 0 && (agent.From == cluster.AgentFromLocal || agent.From == cluster.AgentFromRelease) && len(agent.URLs) == 0 {
+		fmt.Fprintln(w, "warning: no lock file found, so the server image must already contain the agent and Kubernetes: run userdata lock")
+		return
+	}
+	pinned := func(arch string) bool { return agent.SHA256[arch] != "" }
+	warnOfUnpinnedAgent(w, c.Spec, pinned)
+	if len(agent.SHA256) > 0 && len(agent.URLs) == 0 && format != "iso" && format != "dir" {
+		fmt.Fprintln(w, "warning: the pinned agent has no URL, so servers cannot download it with this user-data: "+
+			"boot them from userdata serve or --format iso, bake the agent into the image, or set spec.agent.urls")
+	}
+	if len(c.Lock) == 0 {
+		fmt.Fprintln(w, "warning: no lock file found, so the server image must already contain Kubernetes, containerd and runc: run userdata lock")
+	}
+}
+
+// warnOfUnpinnedAgent warns if the agent is not pinned for some of the servers' architectures.
+func warnOfUnpinnedAgent(w io.Writer, spec cluster.Spec, pinned func(arch string) bool) {
+	all := spec.Architectures()
+	switch with := slices.DeleteFunc(slices.Clone(all), func(arch string) bool { return !pinned(arch) }); len(with) {
+	case len(all):
+	case 0:
+		source := cluster.AgentFromLocal
+		if ownRelease() != "" {
+			source = cluster.AgentFromRelease
+		}
+		fmt.Fprintf(w, "warning: no agent is pinned, so the server image must already contain the agent: for a stock image, set spec.agent.from: %s and run userdata lock\n", source)
+	default:
+		fmt.Fprintf(w, "warning: the agent is pinned only for %[1]s, so the image of any other server must already contain the agent: if all servers are %[1]s, set spec.artifacts.architectures: [%[1]s]\n", strings.Join(with, ", "))
+	}
+}
+
+// warnOfLock warns about what a lock file leaves to the image, and about pins from other releases.
+func (l locker) warnOfLock(spec cluster.Spec, made cluster.Lock) {
+	agent, pinned := made.Find(cluster.AgentArtifact)
+	warnOfUnpinnedAgent(l.Err, spec, func(arch string) bool { return agent.For(arch).SHA256 != "" })
+	if pinned && len(agent.URLs) == 0 {
+		fmt.Fprintln(l.Err, "the pinned agent has no URL: deliver it with userdata serve or userdata render --format iso, or bake it into the image")
+	}
+	l.update = true
+	latest, _ := l.wanted(spec, made) // without a release to update to, there is nothing to report
+	for _, a := range latest {
+		switch pin, _ := made.Find(a.Name); {
+		case a.Local:
+		case pin.Version != a.Version:
+			fmt.Fprintf(l.Err, "warning: the lock file keeps %s %s, but this userdata defaults to %s: run userdata lock --update\n", a.Name, cmp.Or(pin.Version, "from a local build"), a.Version)
+		case !slices.Equal(pin.URLs, a.URLs):
+			fmt.Fprintf(l.Err, "warning: the lock file keeps the dynamically linked %s, which requires glibc 2.35: run userdata lock --update to pin the static build\n", a.Name)
+		}
+	}
+}

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 // Versions of what the image holds. They are those that `kubeadm config images
@@ -16,14 +18,14 @@ import (
 // of each component pins the source (a test compares).
 const (
 	KubernetesVersion = "v1.36.3"
-	containerdVersion = "v2.4.2"
 	etcdVersion       = "v3.6.8"
 	corednsVersion    = "v1.14.2"
-	cniVersion        = "v1.9.1"
-	crictlVersion     = "v1.36.0"
 	etcdTag           = "3.6.8-0"
 	pauseTag          = "3.10.2"
 )
+
+// defaults are the versions that userdata lock pins, so the tests run what users get.
+var defaults = cluster.DefaultVersions()
 
 // component is a project whose programs are built from its source.
 type component struct {
@@ -49,9 +51,9 @@ var componentList = []component{
 		},
 	},
 	{
-		name: "containerd", module: "github.com/containerd/containerd/v2", version: containerdVersion, dir: "containerd",
+		name: "containerd", module: "github.com/containerd/containerd/v2", version: defaults.Containerd, dir: "containerd",
 		tags:   []string{"no_btrfs", "no_devmapper", "no_zfs"}, // snapshotters that need C libraries or unusual disks
-		stamps: []string{"github.com/containerd/containerd/v2/version.Version=" + containerdVersion},
+		stamps: []string{"github.com/containerd/containerd/v2/version.Version=" + defaults.Containerd},
 		programs: map[string]string{
 			"containerd": "github.com/containerd/containerd/v2/cmd/containerd", "ctr": "github.com/containerd/containerd/v2/cmd/ctr",
 			"containerd-shim-runc-v2": "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2",
@@ -62,7 +64,7 @@ var componentList = []component{
 		programs: map[string]string{"etcd": "go.etcd.io/etcd/server/v3", "etcdctl": "go.etcd.io/etcd/etcdctl/v3", "etcdutl": "go.etcd.io/etcd/etcdutl/v3"},
 	},
 	{
-		name: "cni", module: "github.com/containernetworking/plugins", version: cniVersion, dir: sharedModule,
+		name: "cni", module: "github.com/containernetworking/plugins", version: defaults.CNIPlugins, dir: sharedModule,
 		programs: map[string]string{
 			"cni/bridge":     "github.com/containernetworking/plugins/plugins/main/bridge",
 			"cni/loopback":   "github.com/containernetworking/plugins/plugins/main/loopback",
@@ -72,8 +74,8 @@ var componentList = []component{
 		},
 	},
 	{
-		name: "crictl", module: "sigs.k8s.io/cri-tools", version: crictlVersion, dir: sharedModule,
-		stamps:   []string{"sigs.k8s.io/cri-tools/pkg/version.Version=" + crictlVersion},
+		name: "crictl", module: "sigs.k8s.io/cri-tools", version: defaults.Crictl, dir: sharedModule,
+		stamps:   []string{"sigs.k8s.io/cri-tools/pkg/version.Version=" + defaults.Crictl},
 		programs: map[string]string{"crictl": "sigs.k8s.io/cri-tools/cmd/crictl"},
 	},
 	{

@@ -21,7 +21,7 @@ var debianPackages = []string{
 	"systemd-sysv", "systemd", "dbus", "udev", "kmod", "netbase", "procps", "util-linux",
 	"iproute2", "iputils-ping", "ifupdown", "ethtool", "openssh-server", "ca-certificates",
 	"cloud-init", "python3", "curl", "wget", "jq", "xz-utils",
-	"runc", "iptables", "nftables", "conntrack", "ebtables", "ipset", "socat",
+	"iptables", "nftables", "conntrack", "ebtables", "ipset", "socat",
 }
 
 // debianFiles are laid over the packages' own.

@@ -68,15 +68,25 @@ func Ensure(ctx context.Context, o Options) (Image, error) {
 		}
 		return b.bakeOver(ctx, o, Image{Lower: []string{filepath.Join(debian, "root")}})
 	}
-	debian, components, err := b.debianAndComponents(ctx)
-	if err != nil {
+	var debian, components, runc string
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.Go(func() (err error) {
+		debian, components, err = b.debianAndComponents(groupCtx)
+		return err
+	})
+	// The other builds start with downloads, which leave the processors idle.
+	group.Go(func() (err error) {
+		runc, err = b.runc(groupCtx)
+		return err
+	})
+	if err := group.Wait(); err != nil {
 		return Image{}, err
 	}
 	archives, err := b.allArchives(ctx, components, debian)
 	if err != nil {
 		return Image{}, err
 	}
-	server, err := b.server(ctx, components, debian, archives...)
+	server, err := b.server(ctx, components, runc, debian, archives...)
 	if err != nil {
 		return Image{}, err
 	}

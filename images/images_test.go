@@ -20,11 +20,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mustermetal/muster/images/screen"
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 // The versions that the images are named by are those of the pinned sources.
 func TestVersionsArePinned(t *testing.T) {
-	for _, c := range append(slices.Clone(componentList), metalLB) {
+	for _, c := range append(slices.Clone(componentList), metalLB, runcComponent) {
 		mod, err := os.ReadFile(filepath.Join("components", c.dir, "go.mod"))
 		if err != nil {
 			t.Error(err)
@@ -330,5 +331,16 @@ func TestComponentsSharePackages(t *testing.T) {
 	}
 	if shared < 10 {
 		t.Errorf("%d modules of both were compared", shared)
+	}
+}
+
+// The test servers must run what userdata lock pins by default.
+func TestComponentsHaveThePinnedVersions(t *testing.T) {
+	built := append(slices.Clone(componentList), runcComponent)
+	for _, a := range (cluster.Spec{Kubernetes: cluster.Kubernetes{Version: KubernetesVersion}}).Wanted() {
+		program := strings.Replace(a.Name, "cni-plugins", "cni/loopback", 1)
+		if !slices.ContainsFunc(built, func(c component) bool { return c.programs[program] != "" && c.version == a.Version }) {
+			t.Errorf("userdata lock pins %s %s, which the test image does not build", a.Name, a.Version)
+		}
 	}
 }

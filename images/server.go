@@ -15,8 +15,8 @@ import (
 // server makes server-KEY: root, the artefacts as an overlay's lower directory
 // above Debian's, and containerd, a store that holds the image of every archive in
 // these directories.
-func (b *builder) server(ctx context.Context, components, debian string, archives ...string) (string, error) {
-	parts := []string{"2", filepath.Base(components), filepath.Base(debian)}
+func (b *builder) server(ctx context.Context, components, runc, debian string, archives ...string) (string, error) {
+	parts := []string{"2", filepath.Base(components), filepath.Base(runc), filepath.Base(debian)}
 	for _, dir := range archives {
 		parts = append(parts, filepath.Base(dir))
 	}
@@ -25,6 +25,9 @@ func (b *builder) server(ctx context.Context, components, debian string, archive
 		bin := filepath.Join(components, "bin")
 		err := step(ctx, b.cache.log, "installing the artifacts into the server root", func(ctx context.Context) error {
 			return b.overlay(ctx, "artefacts", filepath.Join(dir, "root"), []string{filepath.Join(debian, "root")}, func(merged string) error {
+				if err := installRunc(runc, merged); err != nil {
+					return err
+				}
 				_, err := bake.Bake(ctx, bake.Options{Root: merged, Artifacts: bin})
 				return err
 			})

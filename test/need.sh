@@ -34,6 +34,7 @@ swtpm                     swtpm                  tests use a software TPM
 xorriso                   xorriso                tests write a NoCloud disk
 unshare                   util-linux             tests run in separate namespaces"
 e2e="$build
+/usr/include/seccomp.h    libseccomp-dev         compiles runc for the test servers
 nft                       nftables               counts and drops packets on the test routers
 ip                        iproute2               connects the test servers through network namespaces
 bird                      bird2                  runs the top-of-rack routers

@@ -192,7 +192,7 @@ func standins(ctx context.Context, dir string) (string, error) {
 	if _, err := machine.Output(ctx, build...); err != nil {
 		return "", fmt.Errorf("building the stand-ins: %w", err)
 	}
-	for _, name := range []string{"kubelet", "kubectl", "containerd", "ctr", "containerd-shim-runc-v2", "cni/loopback"} {
+	for _, name := range []string{"kubelet", "kubectl", "containerd", "ctr", "containerd-shim-runc-v2", "runc", "cni/loopback"} {
 		path := filepath.Join(dir, name)
 		if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return "", fmt.Errorf("stand-ins: %w", err)

@@ -12,23 +12,35 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// Versions is spec.artifacts.versions for what Lay writes.
-const Versions = "{containerd: v2.4.2}"
+// Versions is spec.artifacts.versions for what Lay writes: the defaults.
+const Versions = "{}"
 
 // Lay writes the programs of an image's layers below dir, by their publishers' hosts and paths.
 func Lay(dir string, layers []string) error {
-	m := mirror{dir: dir, layers: layers}
-	for _, n := range []string{"kubeadm", "kubelet", "kubectl"} {
-		m.put("dl.k8s.io/release/"+images.KubernetesVersion+"/bin/linux/amd64/"+n, m.program("usr/local/bin/"+n), n+".sha256")
+	m := mirror{layers: layers}
+	for _, a := range (cluster.Spec{Kubernetes: cluster.Kubernetes{Version: images.KubernetesVersion}}).Wanted() {
+		var data []byte
+		switch a.Name {
+		case "runc":
+			data = m.program("usr/local/sbin/runc")
+		case "containerd":
+			data = m.pack("usr/local/", "bin/containerd", "bin/containerd-shim-runc-v2", "bin/ctr")
+		case "crictl":
+			data = m.pack("usr/local/bin/", "crictl")
+		case "cni-plugins":
+			data = m.pack("opt/cni/bin/", "./bridge", "./loopback", "./ptp", "./host-local", "./portmap")
+		default:
+			data = m.program("usr/local/bin/" + a.Name)
+		}
+		file := strings.TrimPrefix(a.At("amd64")[0], "https://")
+		m.errs = append(m.errs, Put(filepath.Join(dir, file), data, strings.ReplaceAll(a.Sums[0], "FILE", path.Base(file))))
 	}
-	m.put("github.com/opencontainers/runc/releases/download/v1.4.3/runc.amd64", m.program("usr/sbin/runc"), "runc.sha256sum")
-	m.pack("containerd/containerd/releases/download/v2.4.2/containerd-2.4.2-linux-amd64.tar.gz", ".sha256sum", "usr/local/", "bin/containerd", "bin/containerd-shim-runc-v2", "bin/ctr")
-	m.pack("kubernetes-sigs/cri-tools/releases/download/v1.36.0/crictl-v1.36.0-linux-amd64.tar.gz", ".sha256", "usr/local/bin/", "crictl")
-	m.pack("containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-amd64-v1.9.1.tgz", ".sha256", "opt/cni/bin/", "./bridge", "./loopback", "./ptp", "./host-local", "./portmap")
 	return errors.Join(m.errs...)
 }
 
@@ -40,7 +52,6 @@ func Put(file string, data []byte, sums string) error {
 }
 
 type mirror struct {
-	dir    string
 	layers []string
 	errs   []error
 }
@@ -55,12 +66,8 @@ func (m *mirror) program(name string) []byte {
 	return nil
 }
 
-func (m *mirror) put(file string, data []byte, sums string) {
-	m.errs = append(m.errs, Put(filepath.Join(m.dir, file), data, sums))
-}
-
-// pack makes a release on GitHub of the programs below from.
-func (m *mirror) pack(file, suffix, from string, programs ...string) {
+// pack returns a compressed tar of the programs below from.
+func (m *mirror) pack(from string, programs ...string) []byte {
 	var packed bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&packed, gzip.BestSpeed) // the level is valid
 	w := tar.NewWriter(z)
@@ -71,5 +78,5 @@ func (m *mirror) pack(file, suffix, from string, programs ...string) {
 		m.errs = append(m.errs, err)
 	}
 	m.errs = append(m.errs, w.Close(), z.Close())
-	m.put("github.com/"+file, packed.Bytes(), path.Base(file)+suffix)
+	return packed.Bytes()
 }

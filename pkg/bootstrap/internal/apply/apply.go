@@ -87,6 +87,9 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		}
 	}
 	if r.Refused == "" {
+		r.Refused = unobtainableAgent(was.Spec.Agent, is.Spec.Agent, func() []member.Status { return a.planner.servers(ctx) })
+	}
+	if r.Refused == "" {
 		var next []string
 		r.Refused, next = joinpolicy.Change(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return a.planner.servers(ctx) })
 		r.Next = append(r.Next, next...)

@@ -21,6 +21,7 @@ ip                        iproute2               tests create network namespaces
 bird                      bird2                  tests announce routes to a BIRD router
 /usr/lib/frr/bgpd         frr                    tests announce routes to an FRR router
 nft                       nftables               tests send packets through a real firewall
+iptables                  iptables               tests run the start hook of flannel against a DROP policy
 openssl                   openssl                tests compare certificates with another implementation
 curl                      curl                   tests run the fetch script with curl
 wget                      wget                   tests run the fetch script with wget

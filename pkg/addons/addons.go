@@ -58,6 +58,9 @@ type State struct {
 	Stale []Object `json:"stale,omitempty"`
 	// Left are objects that the list no longer holds and that stay.
 	Left []Object `json:"left,omitempty"`
+	// Generation is the Keeper.Generation of the agent that created the state. Agents that do not
+	// know this field drop it when they apply their list, which is of generation 0.
+	Generation int `json:"generation,omitempty"`
 }
 
 // ConfigMaps in kube-system that keep State: of the cluster file's list, and of the pod

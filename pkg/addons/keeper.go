@@ -46,6 +46,20 @@ type Keeper struct {
 	Inst  string // this server's
 	First bool   // this server ran kubeadm init
 	Now   func() time.Time
+	// Generation is the version of the defaults that List and Fetch were generated with. A cluster
+	// keeps the generation that was applied first.
+	Generation int
+	// Earlier returns List and Fetch for an earlier generation. Required if Generation is set.
+	Earlier func(generation int) ([]cluster.Addon, func(context.Context, cluster.Addon) ([]byte, error))
+}
+
+// forState returns the keeper for the generation that the cluster has.
+func (k Keeper) forState(s State) *Keeper {
+	if s.List != "" && s.Generation < k.Generation {
+		k.Generation = s.Generation
+		k.List, k.Fetch = k.Earlier(s.Generation)
+	}
+	return &k
 }
 
 // Times of the work.
@@ -70,6 +84,7 @@ func (k *Keeper) Run(ctx context.Context, report func(list []member.AddonStatus,
 	since := k.Now()
 	for {
 		s, version, err := k.load(ctx)
+		k := k.forState(s) // on every attempt: an earlier agent may have started in the meantime
 		if err == nil {
 			if s.List == "" && len(k.List) == 0 { // a higher revision has none, and none was applied before
 				return nil
@@ -83,6 +98,7 @@ func (k *Keeper) Run(ctx context.Context, report func(list []member.AddonStatus,
 			case rest:
 				return nil
 			case work:
+				s.Generation = k.Generation
 				r := &run{Keeper: k, state: begin(s, k.List, k.Revision, k.Inst), version: version, report: report}
 				if err = r.all(ctx); err == nil {
 					return nil

@@ -1,9 +1,59 @@
 package cluster
 
-// Flannel configures the flannel pod network.
+import "slices"
+
+// Flannel configures the flannel pod network. Cannot be changed after the cluster has formed.
 type Flannel struct {
-	// MTU is the MTU of the network between the servers.
+	// MTU is the MTU of the network between the servers, from 626 (1330 with an IPv6 pod range) to
+	// 65535. Pods get 50 bytes less, because of the VXLAN header. Default: the MTU of the interface
+	// that has the server's private address.
 	MTU int `yaml:"mtu,omitempty" example:"1450"`
 	// Port is the UDP port for VXLAN. Default: 8472.
 	Port uint16 `yaml:"port,omitempty" example:"4790"`
+}
+
+func (v *validator) flannel() {
+	const at = "spec.network.flannel"
+	n := v.Spec.Network
+	if n.Flannel == (Flannel{}) {
+		return
+	}
+	if n.PodNetwork != PodNetworkFlannel {
+		if v.fine("spec.network.podNetwork") {
+			v.errorf(at, "remove it, or set podNetwork: flannel", "has no effect, because the pod network is not flannel")
+		}
+		return
+	}
+	// Pods need the minimum packet size of their address family after flannel has subtracted its header.
+	const header, largest = 50, 65535
+	smallest := 576 + header
+	if slices.Contains(v.Spec.Kubernetes.Families(), 6) {
+		smallest = 1280 + header
+	}
+	if mtu := n.Flannel.MTU; mtu != 0 && (mtu < smallest || mtu > largest) {
+		v.errorf(at+".mtu", "use the MTU of the network between the servers, such as 1450", "%d is out of range: must be between %d and %d", mtu, smallest, largest)
+	}
+	if user := v.Spec.portUser(n.Flannel.Port); user != "" {
+		v.errorf(at+".port", "use a port above 1023 that is free on every server; the default is 8472", "port %d is used by %s", n.Flannel.Port, user)
+	}
+}
+
+// portUser names what uses a port on the servers, apart from the pod network's tunnels. It returns
+// "" if the port is free.
+func (s Spec) portUser(port uint16) string {
+	for _, t := range takenPorts {
+		if t.from <= port && port <= t.to && port != flannelPort && port != calicoPort {
+			return t.by
+		}
+	}
+	for _, l := range s.Ports.Listeners() {
+		if l.First <= port && port <= l.Last {
+			return l.Program + " (spec.ports)"
+		}
+	}
+	const mDNS = 5353
+	if port == mDNS {
+		return "mDNS"
+	}
+	return ""
 }

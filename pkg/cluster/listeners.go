@@ -25,8 +25,11 @@ const (
 	AtLoopback = "loopback"
 )
 
-// TunnelPort is that of the pod network that muster installs, 0 without one.
+// TunnelPort returns the VXLAN port (UDP) of the pod network that muster installs, or 0 without one.
 func (n Network) TunnelPort() uint16 {
+	if n.PodNetwork == PodNetworkFlannel && n.Flannel.Port != 0 {
+		return n.Flannel.Port
+	}
 	return map[string]uint16{PodNetworkFlannel: flannelPort, PodNetworkCalico: calicoPort}[n.PodNetwork]
 }
 

@@ -17,6 +17,24 @@ const (
 // PodNetworkAddon is the name of the add-on that installs the pod network.
 const PodNetworkAddon = "pod-network"
 
+// KubeProxyNFTables is the mode that muster configures for kube-proxy by default.
+const KubeProxyNFTables = "nftables"
+
+// KubeProxyMode returns the mode that kube-proxy runs in, or "" if kubeadm does not install it.
+func (k Kubernetes) KubeProxyMode() string {
+	if slices.ContainsFunc(k.SkipPhases, func(phase string) bool {
+		return phase == "addon" || phase == "addon/kube-proxy" || phase == "addon/all"
+	}) {
+		return ""
+	}
+	value, set := k.KubeProxy["mode"]
+	if !set {
+		return KubeProxyNFTables
+	}
+	mode, _ := value.(string)
+	return or(mode, "iptables") // an empty value selects kube-proxy's own default
+}
+
 // Image is a container image that a cluster runs by muster's doing.
 type Image struct {
 	Pin        string // its name in a lock file
@@ -96,6 +114,7 @@ var manifestImage = regexp.MustCompile(`(?m)^[\s-]*image:.*$`)
 
 // podNetwork checks that a cluster gets one network for its pods.
 func (v *validator) podNetwork() {
+	v.flannel()
 	if len(v.Spec.Network.Images()) == 0 {
 		return
 	}

@@ -102,17 +102,7 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 }
 
 // proxyMode is that of kube-proxy, "" where kubeadm does not install one.
-func proxyMode(k cluster.Kubernetes) string {
-	if slices.ContainsFunc(k.SkipPhases, func(phase string) bool {
-		return phase == "addon" || phase == "addon/kube-proxy" || phase == "addon/all"
-	}) {
-		return ""
-	}
-	if mode, ok := k.KubeProxy["mode"].(string); ok {
-		return mode
-	}
-	return "nftables"
-}
+func proxyMode(k cluster.Kubernetes) string { return k.KubeProxyMode() }
 
 // older says that a version begins with lower numbers; one that does not begin with
 // numbers is not.

@@ -39,6 +39,7 @@ func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report
 		var now []member.AddonStatus
 		k := addons.Keeper{
 			List: t.list, Revision: a.revision, Fetch: t.fetch, Inst: self.Inst, First: first, Now: time.Now,
+			Generation: t.generation, Earlier: t.earlier,
 			ConfigMap: t.configMap, Store: addonState{a.kubernetes, t.configMap},
 			Cluster: addons.Kubectl{
 				Program: filepath.Join(ownPrefix().Bin(), "kubectl"), Kubeconfig: layout.AdminConf, CacheDir: layout.KubectlCache,
@@ -61,35 +62,47 @@ func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report
 type turn struct {
 	configMap string
 	list      []cluster.Addon
-	fetch     func(context.Context, cluster.Addon) ([]byte, error)
+	fetch     fetchAddon
+	// generation and earlier are set for the pod network; see addons.Keeper.
+	generation int
+	earlier    func(generation int) ([]cluster.Addon, fetchAddon)
 }
+
+type fetchAddon = func(context.Context, cluster.Addon) ([]byte, error)
 
 // turns are the pod network that muster installs, and the add-ons of the cluster file. They
 // are apart because a control plane takes away what its list no longer holds: one whose
 // cluster file lacks podNetwork, or whose agent does not know it, must not take away the
 // network of all pods.
 func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon) []turn {
-	own := turn{addons.ConfigMap, list, addons.Fetch}
-	network, ours := podnetwork.Addon(spec)
-	if !ours {
+	own := turn{configMap: addons.ConfigMap, list: list, fetch: addons.Fetch}
+	if _, ours := podnetwork.Addon(spec); !ours {
 		return []turn{own}
 	}
-	// The list must be the same on all control planes, whose lock files may differ: images
-	// get their digests last.
-	fetch := func(context.Context, cluster.Addon) ([]byte, error) { return podnetwork.Manifest(spec, lock), nil }
-	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
-		fetch = func(ctx context.Context, a cluster.Addon) ([]byte, error) { return fetchCalico(ctx, a, spec, lock) }
+	render := func(generation int) ([]cluster.Addon, fetchAddon) {
+		g := podnetwork.Generation(generation)
+		addon, _ := g.Addon(spec)
+		// The list must be the same on all control planes, whose lock files may differ: images
+		// get their digests last.
+		return []cluster.Addon{addon}, func(ctx context.Context, a cluster.Addon) ([]byte, error) {
+			if spec.Network.PodNetwork == cluster.PodNetworkCalico {
+				return fetchCalico(ctx, g, a, spec, lock)
+			}
+			return g.Manifest(spec, lock), nil
+		}
 	}
-	return []turn{{addons.PodNetwork, []cluster.Addon{network}, fetch}, own}
+	network := turn{configMap: addons.PodNetwork, generation: int(podnetwork.Latest), earlier: render}
+	network.list, network.fetch = render(network.generation)
+	return []turn{network, own}
 }
 
 // fetchCalico asks one mirror after the other for Calico's manifest, and configures it.
-func fetchCalico(ctx context.Context, a cluster.Addon, spec cluster.Spec, lock []cluster.Pin) ([]byte, error) {
+func fetchCalico(ctx context.Context, g podnetwork.Generation, a cluster.Addon, spec cluster.Spec, lock []cluster.Pin) ([]byte, error) {
 	var errs []error
 	for _, a.URL = range spec.CalicoManifest() {
 		published, err := addons.Fetch(ctx, a)
 		if err == nil {
-			return podnetwork.Calico(published, spec, lock)
+			return g.Calico(published, spec, lock)
 		}
 		errs = append(errs, err)
 	}

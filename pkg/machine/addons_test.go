@@ -2,6 +2,7 @@ package machine
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -66,5 +67,21 @@ func TestCalicoFromMirrors(t *testing.T) {
 	addon.SHA256 = fmt.Sprintf("%x", sha256.Sum256(published))
 	if got, err := first.fetch(t.Context(), addon); err != nil || !strings.Contains(string(got), "ENABLED_CONTROLLERS") {
 		t.Errorf("%v\n%s", err, got)
+	}
+}
+
+// The hash is what release 6396cf5 stores for this spec. With any other list, an upgraded
+// agent would reapply flannel at the next spec revision.
+func TestUpgradedAgentAcceptsTheReleasedPodNetwork(t *testing.T) {
+	var spec cluster.Spec
+	spec.Network.PodNetwork = cluster.PodNetworkFlannel
+	network := turns(spec, nil, nil)[0]
+	list, _ := network.earlier(0)
+	data, err := json.Marshal(list)
+	if got := fmt.Sprintf("%x", sha256.Sum256(data)); err != nil || got != "ab3628ecfd8b2d8aa378603c5e582c3ae6225b7462ff03cc2d443021e7a4a00c" {
+		t.Errorf("generation 0 has the hash %s, %v", got, err)
+	}
+	if network.generation == 0 || !strings.Contains(network.list[0].Inline, `"EnableNFTables":true`) {
+		t.Errorf("a new cluster gets generation %d:\n%s", network.generation, network.list[0].Inline)
 	}
 }

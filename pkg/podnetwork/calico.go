@@ -20,9 +20,14 @@ type object = map[string]any
 // Calico configures the manifest that Calico publishes for a cluster, with the digests of
 // images that a lock has. Its CRDs and roles stay as they are.
 func Calico(published []byte, spec cluster.Spec, lock []cluster.Pin) ([]byte, error) {
+	return Latest.Calico(published, spec, lock)
+}
+
+// Calico configures Calico's manifest for a cluster of this generation.
+func (g Generation) Calico(published []byte, spec cluster.Spec, lock []cluster.Pin) ([]byte, error) {
 	changes := map[string]func(object) error{
 		"ConfigMap calico-config": func(o object) error { return calicoFamilies(o, spec.Kubernetes.Families()) },
-		"DaemonSet calico-node":   func(o object) error { return configure(o, calicoNode(spec.Kubernetes), spec, lock) },
+		"DaemonSet calico-node":   func(o object) error { return configure(o, g.calicoNode(spec.Kubernetes), spec, lock) },
 		// Without its controller that gives addresses to Services.
 		"Deployment calico-kube-controllers": func(o object) error {
 			return configure(o, map[string]string{"ENABLED_CONTROLLERS": "node"}, spec, lock)
@@ -59,7 +64,7 @@ func Calico(published []byte, spec cluster.Spec, lock []cluster.Pin) ([]byte, er
 // calicoNode is the environment of calico-node. Tunnels run between the addresses that
 // Kubernetes knows the nodes by, also within a subnet: providers drop other sources. The MTU
 // is that of the network cards less the tunnel's header, by itself.
-func calicoNode(k cluster.Kubernetes) map[string]string {
+func (g Generation) calicoNode(k cluster.Kubernetes) map[string]string {
 	env := map[string]string{"IP": "none", "CALICO_IPV4POOL_CIDR": "none", "CLUSTER_TYPE": "k8s"}
 	for _, p := range k.PodSubnets {
 		address, pool := "IP", "CALICO_IPV4POOL_"
@@ -70,7 +75,7 @@ func calicoNode(k cluster.Kubernetes) map[string]string {
 		env[address], env[address+"_AUTODETECTION_METHOD"] = "autodetect", "kubernetes-internal-ip"
 		env[pool+"CIDR"], env[pool+"VXLAN"], env[pool+"NAT_OUTGOING"] = p.String(), "Always", "true"
 	}
-	if k.KubeProxy["mode"] == "nftables" {
+	if g.nftables(k) {
 		env["FELIX_NFTABLESMODE"] = "Enabled"
 	}
 	return env

@@ -98,7 +98,7 @@ spec:
                 command:
                   - /bin/sh
                   - -c
-                  - n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
+                  - @FORWARD@n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
           resources:
             requests: {cpu: 100m, memory: 50Mi}
           securityContext:

@@ -14,13 +14,32 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
+// Generation selects the defaults of the manifests. A cluster keeps the generation that it was
+// formed with, so that an agent upgrade does not reconfigure its pod network.
+//
+// Generation 0 uses nftables only if the cluster file sets that mode for kube-proxy. Generation 1
+// follows the mode that kube-proxy runs in.
+type Generation int
+
+// Latest is the generation of new clusters.
+const Latest Generation = 1
+
+// nftables reports whether the pod network uses nftables instead of iptables.
+func (g Generation) nftables(k cluster.Kubernetes) bool {
+	// An explicit mode also applies if operators install kube-proxy themselves.
+	return k.KubeProxy["mode"] == cluster.KubeProxyNFTables || g > 0 && k.KubeProxyMode() == cluster.KubeProxyNFTables
+}
+
 // Addon is the add-on that installs the pod network of a cluster, with images by their
 // tags; false where operators bring their own.
 //
 // A later release may change the manifest. It reaches a running cluster with the next
 // revision of the spec, one node after the other, and must not change how nodes reach each
 // other meanwhile: kind of tunnel, its number and port.
-func Addon(spec cluster.Spec) (cluster.Addon, bool) {
+func Addon(spec cluster.Spec) (cluster.Addon, bool) { return Latest.Addon(spec) }
+
+// Addon returns the add-on for a cluster of this generation.
+func (g Generation) Addon(spec cluster.Spec) (cluster.Addon, bool) {
 	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
 		// By its publisher's URL: the add-on must be the same on control planes with other mirrors.
 		return cluster.Addon{
@@ -33,7 +52,7 @@ func Addon(spec cluster.Spec) (cluster.Addon, bool) {
 	}
 	return cluster.Addon{
 		Name:   cluster.PodNetworkAddon,
-		Inline: string(Manifest(spec, nil)),
+		Inline: string(g.Manifest(spec, nil)),
 		Wait:   []cluster.AddonWait{{Rollout: "daemonset/kube-flannel-ds", Namespace: "kube-flannel"}},
 	}, true
 }
@@ -42,7 +61,10 @@ func Addon(spec cluster.Spec) (cluster.Addon, bool) {
 var flannel string
 
 // Manifest is that of flannel for a cluster, with the digests of images that a lock has.
-func Manifest(spec cluster.Spec, lock []cluster.Pin) []byte {
+func Manifest(spec cluster.Spec, lock []cluster.Pin) []byte { return Latest.Manifest(spec, lock) }
+
+// Manifest returns flannel's manifest for a cluster of this generation.
+func (g Generation) Manifest(spec cluster.Spec, lock []cluster.Pin) []byte {
 	daemon, plugin := cluster.FlannelImages()
 	// Without an address flannel takes the interface of the default route, which may be
 	// the public one.
@@ -53,9 +75,29 @@ func Manifest(spec cluster.Spec, lock []cluster.Pin) []byte {
 	health := strconv.Itoa(cluster.FlannelHealthPort)
 	args = append(args, "--healthz-ip=127.0.0.1", "--healthz-port="+health)
 	return []byte(strings.NewReplacer(
-		"@DAEMON@", pinned(daemon, lock), "@PLUGIN@", pinned(plugin, lock), "@NETWORK@", network(spec.Kubernetes),
+		"@DAEMON@", pinned(daemon, lock), "@PLUGIN@", pinned(plugin, lock), "@NETWORK@", g.network(spec),
 		"@ARGS@", strings.Join(args, ", "), "@ENDPOINT@", endpoint(spec.Kubernetes.Endpoint), "@HEALTH@", health,
+		"@FORWARD@", g.allowForwarding(spec.Kubernetes),
 	).Replace(flannel))
+}
+
+// allowForwarding returns shell commands that exempt pod traffic from a DROP policy in the FORWARD
+// chain of iptables, which Docker and ufw set. flannel does that in iptables mode. In nftables mode
+// it only accepts the traffic in its own table, which does not override a drop in another table.
+func (g Generation) allowForwarding(k cluster.Kubernetes) string {
+	if g == 0 || !g.nftables(k) {
+		return ""
+	}
+	var script strings.Builder
+	for _, pods := range k.PodSubnets {
+		iptables := "iptables -w"
+		if pods.Addr().Is6() {
+			iptables = "ip6tables -w"
+		}
+		fmt.Fprintf(&script, `case $(%[1]s -S FORWARD 2>&1) in *'-P FORWARD DROP'*) for side in -s -d; do `+
+			`%[1]s -C FORWARD $side %[2]s -j ACCEPT || %[1]s -A FORWARD $side %[2]s -j ACCEPT; done;; esac; `, iptables, pods)
+	}
+	return script.String()
 }
 
 // pinned is the name of an image, with its digest where the lock has one: that of the list
@@ -73,15 +115,21 @@ func pinned(i cluster.Image, lock []cluster.Pin) string {
 	return i.String()
 }
 
-// network is flannel's own configuration. The MTU is the uplink's less 50 bytes, by itself.
-func network(k cluster.Kubernetes) string {
+// network returns flannel's own configuration. flannel subtracts the VXLAN header from the MTU, which
+// defaults to that of the uplink.
+func (g Generation) network(spec cluster.Spec) string {
+	k := spec.Kubernetes
 	c := struct {
 		EnableIPv4, EnableIPv6 bool
 		Network, IPv6Network   string `json:",omitempty"`
 		EnableNFTables         bool
-		Backend                struct{ Type string }
-	}{EnableNFTables: k.KubeProxy["mode"] == "nftables"}
-	c.Backend.Type = "vxlan"
+		Backend                struct {
+			Type string
+			Port uint16 `json:",omitempty"`
+			MTU  int    `json:",omitempty"`
+		}
+	}{EnableNFTables: g.nftables(k)}
+	c.Backend.Type, c.Backend.Port, c.Backend.MTU = "vxlan", spec.Network.Flannel.Port, spec.Network.Flannel.MTU
 	for _, p := range k.PodSubnets {
 		if p.Addr().Is4() {
 			c.EnableIPv4, c.Network = true, p.String()

@@ -39,14 +39,16 @@ spec:
 }
 
 // TestManifest compares manifests with reviewed ones. Type of the backend, and that it has
-// no number or port of its own, must stay as they are (Addon).
+// no number or port by default, must stay as they are (Addon).
 func TestManifest(t *testing.T) {
 	sum := func(digit string) cluster.Digest { return cluster.Digest{SHA256: strings.Repeat(digit, 64), Size: 1} }
 	for name, tt := range map[string]struct {
 		kubernetes string
+		flannel    string
 		lock       []cluster.Pin
 	}{
-		"one": {kubernetes: "    podSubnets: [172.16.0.0/12]"},
+		"mtu-and-port": {kubernetes: "    kubeProxy: {mode: iptables}", flannel: "mtu: 1400, port: 4790"},
+		"one":          {kubernetes: "    podSubnets: [172.16.0.0/12]"},
 		"pinned": {
 			kubernetes: "    endpoint: {address: \"api.example.net:443\", external: true}\n    kubeProxy: {mode: nftables}",
 			lock: []cluster.Pin{
@@ -57,7 +59,7 @@ func TestManifest(t *testing.T) {
 		"ipv6-first": {kubernetes: "    podSubnets: [\"fd01::/48\", 10.244.0.0/16]\n    serviceSubnets: [\"fd98::/108\", 10.96.0.0/16]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Manifest(parsed(t, tt.kubernetes, "podNetwork: flannel"), tt.lock)
+			got := Manifest(parsed(t, tt.kubernetes, "podNetwork: flannel, flannel: {"+tt.flannel+"}"), tt.lock)
 			compare(t, name, got)
 		})
 	}

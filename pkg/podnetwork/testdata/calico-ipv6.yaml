@@ -35,6 +35,8 @@ spec:
               value: k8s
             - name: FELIX_IPV6SUPPORT
               value: "true"
+            - name: FELIX_NFTABLESMODE
+              value: Enabled
             - name: IP
               value: none
             - name: IP6

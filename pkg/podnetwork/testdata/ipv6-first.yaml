@@ -37,7 +37,7 @@ metadata:
   name: kube-flannel-cfg
   namespace: kube-flannel
 data:
-  net-conf.json: '{"EnableIPv4":true,"EnableIPv6":true,"Network":"10.244.0.0/16","IPv6Network":"fd01::/48","EnableNFTables":false,"Backend":{"Type":"vxlan"}}'
+  net-conf.json: '{"EnableIPv4":true,"EnableIPv6":true,"Network":"10.244.0.0/16","IPv6Network":"fd01::/48","EnableNFTables":true,"Backend":{"Type":"vxlan"}}'
   # portmap serves hostPort.
   cni-conf.json: |
     {
@@ -98,7 +98,7 @@ spec:
                 command:
                   - /bin/sh
                   - -c
-                  - n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
+                  - case $(ip6tables -w -S FORWARD 2>&1) in *'-P FORWARD DROP'*) for side in -s -d; do ip6tables -w -C FORWARD $side fd01::/48 -j ACCEPT || ip6tables -w -A FORWARD $side fd01::/48 -j ACCEPT; done;; esac; case $(iptables -w -S FORWARD 2>&1) in *'-P FORWARD DROP'*) for side in -s -d; do iptables -w -C FORWARD $side 10.244.0.0/16 -j ACCEPT || iptables -w -A FORWARD $side 10.244.0.0/16 -j ACCEPT; done;; esac; n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
           resources:
             requests: {cpu: 100m, memory: 50Mi}
           securityContext:

@@ -101,7 +101,7 @@ spec:
                 command:
                   - /bin/sh
                   - -c
-                  - n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
+                  - case $(iptables -w -S FORWARD 2>&1) in *'-P FORWARD DROP'*) for side in -s -d; do iptables -w -C FORWARD $side 172.16.0.0/12 -j ACCEPT || iptables -w -A FORWARD $side 172.16.0.0/12 -j ACCEPT; done;; esac; n=600; until test -s /run/flannel/subnet.env; do n=$(( n - 1 )); test $n -gt 0 || exit 1; sleep 0.2; done; /opt/bin/install-conf /etc/kube-flannel/cni-conf.json /etc/cni/net.d/10-flannel.conflist
           resources:
             requests: {cpu: 100m, memory: 50Mi}
           securityContext:

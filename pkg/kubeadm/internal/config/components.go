@@ -53,7 +53,7 @@ func kubeProxy(k cluster.Kubernetes) map[string]any {
 	c := map[string]any{
 		"apiVersion": "kubeproxy.config.k8s.io/v1alpha1",
 		"kind":       "KubeProxyConfiguration",
-		"mode":       "nftables",
+		"mode":       cluster.KubeProxyNFTables,
 		// By default the health check listens on all addresses, including the public one.
 		"metricsBindAddress": "127.0.0.1:10249",
 		"healthzBindAddress": "127.0.0.1:10256",

@@ -10,83 +10,179 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 var initCommand = cli.Command{
-	Name: "init", Args: "NAME [--dir DIR] [--servers N] [--control-planes K]", Words: cli.Any,
+	Name: "init", Args: "NAME [--inventory FILE] [--platform NAME] [--ssh-key FILE] [--serve ADDR:PORT] [--endpoint HOST:PORT] [...]", Words: cli.Any,
 	Summary: "create a commented cluster file and a secret",
-	Help: `Creates three files. cluster.yaml is a commented cluster file with a new random ID,
-and example addresses that you must replace. NAME.secret (0600) contains the secret that
-servers use to form the cluster. NAME.invite-key (0600) contains the key that signs
-invitations for servers added later. The command never prompts or overwrites a file.
+	Help: `Creates three files. cluster.yaml is a commented cluster file with a new random ID.
+NAME.secret (0600) contains the secret that servers use to form the cluster.
+NAME.invite-key (0600) contains the key that signs invitations for servers added later.
+The command never prompts or overwrites a file.
+
+With --inventory, the cluster file describes the servers in a CSV file, and has pod and
+Service ranges that avoid their networks. The columns mac and role are optional:
+
+  name,address,mac,role
+  cp1,10.20.0.11/24,52:54:00:12:34:01,control-plane
+  w1,10.20.0.21/24,52:54:00:12:34:02,worker
+
+With --platform, the file has the sections that the platform requires. Without either
+flag, it describes a rack with Packet metadata and BGP. Lines that you must edit are
+marked CHANGE. Several control planes require a shared address, such as --endpoint.
 
 Examples:
+  userdata init lab --inventory servers.csv --ssh-key ~/.ssh/id_ed25519.pub --serve 10.20.0.5:8080
+  userdata init prod --platform openstack --servers 9 --endpoint api.example.net:6443
+  userdata init solo --platform nocloud --servers 1 --dir clusters/solo
   userdata init k8s-bgp
-  userdata init lab --dir clusters/lab --servers 3 --control-planes 1
 
-Exit codes: 0 success, 1 a file cannot be written, 64 usage error, 65 a file already exists.
+Exit codes: 0 success, 1 a file cannot be written, 64 usage error, 65 a file already exists,
+or the inventory or an SSH key is invalid or missing.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		dir := set.String("dir", ".", "the `directory` to write to, created if missing")
-		servers := set.Int("servers", 5, "the number `N` of servers that will boot with the user-data, including workers")
-		planes := set.Int("control-planes", 3, "the number `K` of control planes among those servers: 1 or 3")
+		options := siteFlags(set)
 		return func(_ context.Context, s cli.Streams, names []string) error {
 			if len(names) != 1 {
 				return cli.Exit(cli.Usage, fmt.Errorf("expected one cluster NAME, got %d; for example: userdata init k8s-bgp", len(names)))
 			}
-			return initialise(s, names[0], *dir, *servers, *planes)
+			o, err := options(s)
+			if err != nil {
+				return err
+			}
+			o.Name = names[0]
+			return initialise(s, *dir, o)
 		}
 	},
 }
 
 // initialise writes all files, or none.
-func initialise(s cli.Streams, name, dir string, servers, planes int) error {
-	id, err := cluster.NewID(rand.Reader)
-	if err != nil {
+func initialise(s cli.Streams, dir string, o scaffold.Options) (err error) {
+	if o.ID, err = cluster.NewID(rand.Reader); err != nil {
 		return err
 	}
 	secret, err := cluster.NewSecret(rand.Reader)
 	if err != nil {
 		return err
 	}
-	text := cluster.Template(name, id, servers, planes)
-	if _, problems := cluster.Parse("cluster.yaml", text); cluster.Err(problems) != nil {
-		// The template is good, so it is the numbers that are not, or the name.
-		for _, p := range problems {
-			if p.Severity == cluster.SeverityError && strings.HasPrefix(p.Path, "spec.servers.") {
-				return cli.Exit(cli.Usage, fmt.Errorf("--servers %d --control-planes %d: %s (%s)", servers, planes, p.Message, p.Hint))
-			}
-		}
-		return cli.Exit(cli.Usage, fmt.Errorf("%q is not a valid cluster name: use at most 63 lower-case letters, digits and hyphens, such as k8s-bgp", name))
+	file, err := scaffold.New(o)
+	if err != nil {
+		return cli.Exit(cli.Usage, err)
+	}
+	c, err := parseGenerated(file.Text, o)
+	if err != nil {
+		return cli.Exit(cli.Usage, err)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	spec, key := filepath.Join(dir, "cluster.yaml"), filepath.Join(dir, name+".secret")
+	spec, key := filepath.Join(dir, "cluster.yaml"), filepath.Join(dir, o.Name+".secret")
 	// The secret first: a cluster file without one looks complete, the other way
 	// round does not.
 	if err := create(key, []byte(secret.Reveal()+"\n"), 0o600); err != nil {
 		return err
 	}
-	inviteKey := filepath.Join(dir, name+inviteSuffix)
+	inviteKey := filepath.Join(dir, o.Name+inviteSuffix)
 	public, err := newInviteKey(inviteKey)
 	if err != nil {
 		return errors.Join(err, os.Remove(key))
 	}
-	text = bytes.Replace(text, []byte("# inviters: [] # `userdata inviter` prints a key"), fmt.Appendf(nil, "inviters: [%q] # the public half of %s", public, name+inviteSuffix), 1)
+	text := bytes.Replace(file.Text, []byte("# inviters: [] # `userdata inviter` prints a key"), fmt.Appendf(nil, "inviters: [%q] # the public half of %s", public, o.Name+inviteSuffix), 1)
 	if err := create(spec, text, 0o644); err != nil {
 		return errors.Join(err, os.Remove(key), os.Remove(inviteKey))
 	}
-	_, err = fmt.Fprintf(s.Out, `wrote %s: change the lines marked CHANGE
+	for _, warning := range file.Warnings {
+		fmt.Fprintf(s.Err, "userdata init: warning: %s\n", warning)
+	}
+	_, err = fmt.Fprintf(s.Out, `wrote %s: %s
 wrote %s: included in the user-data; keep it out of version control
 wrote %s: signs invitations; keep it private
-next: userdata check -f %s
-`, spec, key, inviteKey, spec)
+%s`, spec, remainingEdits(file, c.Spec), key, inviteKey, nextSteps(dir, o, c.Spec))
 	return err
+}
+
+// parseGenerated validates a generated file, and attributes an error to the argument that caused it.
+func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
+	c, problems := cluster.Parse("cluster.yaml", text)
+	badName := fmt.Errorf("%q is not a valid cluster name: use at most 63 lower-case letters, digits and hyphens, such as k8s-bgp", o.Name)
+	if c.Metadata.Name != o.Name || o.Name == "" {
+		return c, badName
+	}
+	for _, p := range problems {
+		if p.Severity != cluster.SeverityError {
+			continue
+		}
+		cause := p.Path
+		switch {
+		case p.Path == "metadata.name":
+			return c, badName
+		case strings.HasPrefix(p.Path, "spec.servers."):
+			cause = fmt.Sprintf("--servers %d --control-planes %d", c.Spec.Servers.Expect, c.Spec.Servers.ControlPlanes)
+		case strings.HasPrefix(p.Path, "spec.kubernetes.endpoint"):
+			cause = "--endpoint"
+		case strings.HasPrefix(p.Path, "spec.artifacts.mirrors"):
+			cause = "--serve"
+		case strings.HasPrefix(p.Path, "spec.ssh."):
+			cause = "--ssh-key"
+		}
+		return c, fmt.Errorf("%s: %s (%s)", cause, p.Message, p.Hint)
+	}
+	return c, nil
+}
+
+func remainingEdits(file scaffold.File, spec cluster.Spec) string {
+	switch n := bytes.Count(file.Text, []byte(" # CHANGE\n")); {
+	case n == 0:
+		return fmt.Sprintf("%s, %s; no edits are needed", count(spec.Servers.Expect, "server"), count(spec.Servers.ControlPlanes, "control plane"))
+	case n > 1:
+		return "change the lines marked CHANGE"
+	case file.NeedsEndpoint:
+		return fmt.Sprintf("change the line marked CHANGE: %d control planes need a load balancer as their endpoint (--endpoint HOST:PORT)", spec.Servers.ControlPlanes)
+	}
+	return "change the line marked CHANGE"
+}
+
+// unquotedPath matches a path that a shell reads as one word.
+var unquotedPath = regexp.MustCompile(`^[\w./+:@-]+$`)
+
+// nextSteps lists the commands that lead from the new file to booting servers.
+func nextSteps(dir string, o scaffold.Options, spec cluster.Spec) string {
+	var text strings.Builder
+	if o.Platform == "" && o.Inventory == nil {
+		text.WriteString("The file describes a rack with Packet metadata and BGP. For other sites, use --inventory or --platform.\n")
+	}
+	if len(o.SSHKeys) == 0 {
+		text.WriteString("No SSH key was added. Unless your image or provider installs one, set spec.ssh.authorizedKeys (--ssh-key).\n")
+	}
+	if o.AgentFrom == cluster.AgentFromLocal && o.Serve == "" {
+		text.WriteString("This userdata is not a release, so servers need its agent from userdata serve (--serve), render --format iso or their image.\n")
+	}
+	text.WriteString("next:\n")
+	if !unquotedPath.MatchString(dir) {
+		dir = "'" + strings.ReplaceAll(dir, "'", `'\''`) + "'"
+	}
+	if filepath.Clean(dir) != "." {
+		text.WriteString("  cd " + dir + "\n")
+	}
+	checkArgs, renderArgs := "", " > user-data"
+	// The entries of many servers and the lock do not fit the default size limit.
+	if many := len(o.Inventory) > 10; many && spec.Platform == cluster.PlatformStatic {
+		checkArgs, renderArgs = " --limit nocloud", " --per-server spec --output-dir user-data"
+	} else if many {
+		checkArgs, renderArgs = " --limit nocloud", " --format mime > user-data"
+	}
+	fmt.Fprintf(&text, "  userdata lock\n  userdata check%s\n  userdata render%s\n", checkArgs, renderArgs)
+	if o.Serve != "" {
+		text.WriteString("  userdata serve\n")
+	}
+	return text.String()
 }
 
 // create writes a new file; one that is there already is left as it is.

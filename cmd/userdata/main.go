@@ -11,6 +11,7 @@ import (
 	"os"
 	_ "time/tzdata" // of windows for upkeep, where the operator's machine has none
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
@@ -115,6 +116,10 @@ func flagValues(f *flag.Flag) []string {
 			names = append(names, p.Name)
 		}
 		return names
+	case "platform":
+		return scaffold.Platforms
+	case "arch":
+		return cluster.Spec{}.Architectures()
 	case "role":
 		return []string{string(member.ControlPlane), string(member.Worker)}
 	}

@@ -46,13 +46,16 @@ func refusedBy45a8af9(root *yaml.Node) []string {
 	return nil
 }
 
-// 6396cf5 needs the S3 key in the file.
-func refusedBy6396cf5(root *yaml.Node) []string {
+// 6396cf5 needs the S3 key in the file, and a lock if spec.artifacts is set.
+func refusedBy6396cf5(root *yaml.Node) (keys []string) {
 	const s3 = "spec.upkeep.snapshots.s3"
 	if scalarAt(root, s3+".secretName") != "" {
-		return []string{s3}
+		keys = append(keys, s3)
 	}
-	return nil
+	if !slices.ContainsFunc(root.Content, func(n *yaml.Node) bool { return n.Value == "lock" }) {
+		keys = append(keys, "spec.artifacts")
+	}
+	return keys
 }
 
 // scalarAt returns the value at a path of keys, or "" if there is none.

@@ -230,7 +230,11 @@ func (v *validator) locked(server, given bool) {
 		v.pins("lock", v.Lock)
 	}
 	if _, asked := v.values["spec.artifacts"]; asked && !given && len(v.Lock) == 0 {
-		v.errorf("spec.artifacts", "run `userdata lock`", noLock)
+		report := v.errorf
+		if v.Spec.Agent.From != "" { // `userdata init` writes both, and its file must work with a complete image
+			report = v.warnf
+		}
+		report("spec.artifacts", "run `userdata lock`", noLock)
 	}
 }
 

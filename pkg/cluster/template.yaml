@@ -8,6 +8,7 @@
 #   userdata diff user-data      # show how a later change to this file affects running servers
 #
 # Lines marked CHANGE contain example addresses; `userdata check` warns until you replace them.
+# To generate a file for your own site instead, use `userdata init` with --inventory or --platform.
 # For validation in your editor, run `userdata schema > cluster.schema.json` and add the first line
 # "# yaml-language-server: $schema=cluster.schema.json".
 apiVersion: muster/v1alpha1
@@ -43,10 +44,14 @@ spec:
   discovery:
     - static: [192.0.2.9, 192.0.2.11, 192.0.2.13] # CHANGE
 
-  # Where servers download the agent from. Omit this if the agent is included in the server image.
-  # agent:
-  #   urls: ["https://mirror.example.net/bootstrap_linux_ARCH"] # ARCH is replaced by amd64 or arm64
-  #   sha256: {amd64: "", arm64: ""}                            # sha256sum of each file
+  # Where servers get the agent: release (a published release), local (the bootstrap binary next to
+  # userdata) or image (included in the server image). For your own web server, use urls and sha256.
+  agent:
+    from: local
+
+  # Allow the agent to install missing kernel modules and tools, and to open the cluster's ports in ufw
+  # or firewalld. Otherwise, it reports the commands that you need to run.
+  host: {installPackages: true, openPorts: true}
 
   kubernetes:
     version: v1.36.3

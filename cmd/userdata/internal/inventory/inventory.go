@@ -1,0 +1,201 @@
+// Package inventory reads a list of servers from a CSV file, as spreadsheets export it.
+package inventory
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/name"
+)
+
+const (
+	maxBytes   = 1 << 20
+	maxServers = 1000 // the limit of spec.servers.expect
+	maxErrors  = 10
+)
+
+// Inventory is the content of an inventory file.
+type Inventory struct {
+	Servers []Server
+	// Warnings describe the parts of the file that are not used.
+	Warnings []string
+}
+
+// Server is one row of an inventory.
+type Server struct {
+	Name string
+	// Addresses has the private addresses first. An address without a prefix length is a /32 or /128,
+	// which the agent completes from the kernel.
+	Addresses []cluster.StaticAddress
+	MAC       string // lower case with colons, or empty
+	// ControlPlane and Worker are the server's roles. A row can have both, or neither.
+	ControlPlane, Worker bool
+}
+
+// Private returns the server's first private address in IPv4 or IPv6.
+func (s Server) Private(ipv6 bool) (netip.Addr, bool) {
+	for _, a := range s.Addresses {
+		if !a.Public && a.Address.Addr().Is6() == ipv6 {
+			return a.Address.Addr(), true
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// Read parses an inventory. Errors name the file, and the row and column as a spreadsheet shows them.
+func Read(file string, r io.Reader) (Inventory, error) {
+	data, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
+	if err != nil {
+		return Inventory{}, fmt.Errorf("reading %s: %w", file, err)
+	}
+	if len(data) > maxBytes {
+		return Inventory{}, fmt.Errorf("%s is larger than 1 MiB; export only the rows and columns that describe the servers", file)
+	}
+	t, err := readTable(file, data)
+	if err != nil {
+		return Inventory{}, err
+	}
+	if len(t.rows) == 0 {
+		return Inventory{}, fmt.Errorf("%s lists no servers; add one row per server below the header", file)
+	}
+	if len(t.rows) > maxServers {
+		return Inventory{}, fmt.Errorf("%s lists %d servers, but at most %d can form a cluster; add the others later with userdata render --join", file, len(t.rows), maxServers)
+	}
+	p := parser{table: t, seen: map[string]int{}}
+	if len(t.ignored) > 0 {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("%s: ignoring these columns: %s", file, strings.Join(t.ignored, ", ")))
+	}
+	for _, row := range t.rows {
+		p.Servers = append(p.Servers, p.server(row))
+	}
+	if more := len(p.errs) - maxErrors; more > 0 {
+		p.errs = append(p.errs[:maxErrors], fmt.Errorf("%s: %d more errors", file, more))
+	}
+	if p.droppedGateway {
+		p.Warnings = append(p.Warnings, file+": ignoring the gateways of addresses without a prefix length; to use them, add a netmask column or write addresses as 10.20.0.11/24")
+	}
+	return p.Inventory, errors.Join(p.errs...)
+}
+
+type parser struct {
+	table
+	Inventory
+	errs           []error
+	seen           map[string]int // the row of each name, address and MAC address
+	droppedGateway bool
+}
+
+func (p *parser) failf(r row, f field, format string, args ...any) {
+	p.errs = append(p.errs, fmt.Errorf("%s: row %d, column %s: %s", p.file, r.number, p.header.label(p.columns[f]), fmt.Sprintf(format, args...)))
+}
+
+func (p *parser) unique(r row, f field, kind, value string) {
+	if first, used := p.seen[kind+value]; used {
+		p.failf(r, f, "%s is already used in row %d; each %s must be unique", value, first, kind)
+		return
+	}
+	p.seen[kind+value] = r.number
+}
+
+func (p *parser) server(r row) Server {
+	if len(r.cells) > len(p.header.cells) && strings.Join(r.cells[len(p.header.cells):], "") != "" {
+		p.errs = append(p.errs, fmt.Errorf("%s: row %d has more cells than the header; name every column, and quote cells that contain the separator", p.file, r.number))
+		return Server{}
+	}
+	s := Server{Name: strings.ToLower(strings.TrimSuffix(p.cell(r, nameField), "."))}
+	if err := name.CheckNode(s.Name); err != nil {
+		p.failf(r, nameField, "the name %s %v; use a hostname such as cp1", quote(s.Name), err)
+	} else {
+		p.unique(r, nameField, "name", s.Name)
+	}
+	s.Addresses = p.addresses(r)
+	var err error
+	if s.MAC, err = parseMAC(p.optional(r, macField)); err != nil {
+		p.failf(r, macField, "%v", err)
+	} else if s.MAC != "" {
+		p.unique(r, macField, "MAC address", s.MAC)
+	}
+	if s.ControlPlane, s.Worker, err = parseRole(p.optional(r, roleField)); err != nil {
+		p.failf(r, roleField, "%v", err)
+	}
+	return s
+}
+
+func (p *parser) addresses(r row) []cluster.StaticAddress {
+	var private, public []cluster.StaticAddress
+	before := len(p.errs)
+	for _, f := range []field{privateField, addressField, publicField} {
+		for _, text := range splitList(p.optional(r, f)) {
+			prefix, err := parseAddress(text)
+			if err != nil {
+				p.failf(r, f, "%v", err)
+				continue
+			}
+			p.unique(r, f, "address", prefix.Addr().String())
+			if f == publicField || f == addressField && !device.IsPrivate(prefix.Addr()) {
+				public = append(public, cluster.StaticAddress{Address: prefix, Public: true})
+			} else {
+				private = append(private, cluster.StaticAddress{Address: prefix})
+			}
+		}
+	}
+	switch {
+	case len(p.errs) > before:
+		return nil
+	case len(private) == 0 && len(public) == 0:
+		p.failf(r, p.mainAddress(), "the address is missing; enter the server's private address, such as 10.20.0.11/24")
+		return nil
+	case len(private) == 0:
+		p.failf(r, p.mainAddress(), `%s is a public address, but cluster traffic requires a private one; add it to this cell or, if this is your internal network, list it in a column named "private address"`, public[0].Address.Addr())
+		return nil
+	}
+	all := slices.Concat(private, public)
+	p.applyNetmask(r, &all[0].Address)
+	p.applyGateways(r, all)
+	return all
+}
+
+func (p *parser) applyNetmask(r row, address *netip.Prefix) {
+	text := p.optional(r, netmaskField)
+	if text == "" {
+		return
+	}
+	switch prefix, ok := withNetmask(address.Addr(), text); {
+	case !ok:
+		p.failf(r, netmaskField, "%s is not a valid netmask for %s; use a form such as 24 or 255.255.255.0", quote(text), address.Addr())
+	case !address.IsSingleIP() && prefix != *address:
+		p.failf(r, netmaskField, "%s differs from the prefix length of %s; correct one of them", quote(text), address)
+	default:
+		*address = prefix
+	}
+}
+
+func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress) {
+	for _, text := range splitList(p.optional(r, gatewayField)) {
+		gateway, err := netip.ParseAddr(text)
+		if err != nil || gateway.Zone() != "" {
+			p.failf(r, gatewayField, "%s is not a valid IP address; use a form such as 10.20.0.1", quote(text))
+			continue
+		}
+		sameFamily := func(a cluster.StaticAddress) bool { return a.Address.Addr().Is4() == gateway.Is4() }
+		i := slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool {
+			return a.Address.Contains(gateway) || sameFamily(a) && gateway.IsLinkLocalUnicast()
+		})
+		switch {
+		case i >= 0 && addresses[i].Address.Addr() == gateway:
+			p.failf(r, gatewayField, "%s is the server's own address; enter the router's address", gateway)
+		case i >= 0:
+			addresses[i].Gateway = gateway
+		case slices.ContainsFunc(addresses, func(a cluster.StaticAddress) bool { return sameFamily(a) && a.Address.IsSingleIP() }):
+			p.droppedGateway = true
+		default:
+			p.failf(r, gatewayField, "%s is not in the subnet of %s; correct the gateway or the prefix length", gateway, addresses[0].Address)
+		}
+	}
+}

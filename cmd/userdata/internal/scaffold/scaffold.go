@@ -1,0 +1,205 @@
+// Package scaffold generates the cluster file that `userdata init` writes.
+package scaffold
+
+import (
+	"bytes"
+	"cmp"
+	_ "embed"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/mustermetal/muster/cmd/userdata/internal/inventory"
+	"github.com/mustermetal/muster/pkg/cluster"
+)
+
+// Options describe the user's site. Only Name, ID and AgentFrom are required.
+type Options struct {
+	Name, ID string
+	// Platform defaults to static with an inventory, and to packet without one.
+	Platform  string
+	Inventory []inventory.Server
+	// Servers and ControlPlanes are derived if they are 0.
+	Servers, ControlPlanes int
+	Serve, Endpoint        string // host:port
+	AgentFrom              string
+	Architecture           string // empty for all
+	SSHKeys                []string
+}
+
+// File is a generated cluster file.
+type File struct {
+	Text     []byte
+	Warnings []string
+	// NeedsEndpoint means that the user must replace the endpoint with that of a load balancer.
+	NeedsEndpoint bool
+}
+
+// Platforms are the values of spec.platform.
+var Platforms = []string{
+	cluster.PlatformStatic, cluster.PlatformNoCloud, cluster.PlatformCloudInit, cluster.PlatformPacket, cluster.PlatformEC2,
+	cluster.PlatformOpenStack, cluster.PlatformVultr, cluster.PlatformHetzner, cluster.PlatformLatitude, cluster.PlatformAuto,
+}
+
+//go:embed cluster.yaml.tmpl
+var source string
+
+var layout = template.Must(template.New("cluster").Funcs(template.FuncMap{"quote": strconv.Quote, "list": list}).Parse(source))
+
+// list returns a YAML list of quoted values, so that a name such as 007 or null remains a string.
+func list(values []string) string {
+	var quoted []string
+	for _, v := range values {
+		quoted = append(quoted, strconv.Quote(v))
+	}
+	return "[" + strings.Join(quoted, ", ") + "]"
+}
+
+// site is the template's data.
+type site struct {
+	Options
+	File
+	Examples       []int // numbers of the placeholder entries in spec.static
+	Eligible       []string
+	AllWorkloads   bool
+	IPv6           bool
+	Discovery      []string
+	Pods, Services netip.Prefix
+	ElasticIP      string // host prefix of the endpoint, if the control planes announce it
+	Trusted        []string
+	ForceFirewall  bool
+}
+
+// New generates a cluster file. Its errors are about the options, and name the flags of `userdata init`.
+func New(o Options) (File, error) {
+	s := site{Options: o}
+	if err := s.count(); err != nil {
+		return File{}, err
+	}
+	if o.Platform == "" && o.Inventory == nil && o.Serve == "" && o.Endpoint == "" {
+		return s.rack()
+	}
+	if o.Inventory != nil {
+		s.Platform = cmp.Or(o.Platform, cluster.PlatformStatic)
+	}
+	s.Platform = cmp.Or(s.Platform, cluster.PlatformPacket)
+	if err := cmp.Or(s.describeServers(), s.chooseRanges()); err != nil {
+		return File{}, err
+	}
+	s.chooseEndpoint()
+	var text bytes.Buffer
+	err := layout.Execute(&text, s)
+	s.Text = text.Bytes()
+	return s.File, err
+}
+
+// rack returns the example of a Metal-style rack, with the agent's source and the SSH keys filled in.
+func (s *site) rack() (File, error) {
+	var agent bytes.Buffer
+	err := layout.ExecuteTemplate(&agent, "agent", s)
+	s.Text = bytes.Replace(cluster.Template(s.Name, s.ID, s.Servers, s.ControlPlanes), []byte("    from: local"), agent.Bytes(), 1)
+	return s.File, err
+}
+
+// count derives the number of servers and control planes, and which servers are eligible.
+func (s *site) count() error {
+	if n := len(s.Inventory); n > 0 && s.Servers != 0 && s.Servers != n {
+		return fmt.Errorf("--servers is %d, but the inventory lists %d; omit --servers", s.Servers, n)
+	}
+	s.Servers = cmp.Or(s.Servers, len(s.Inventory), 5)
+	var marked, unmarked []string
+	for _, server := range s.Inventory {
+		if server.ControlPlane {
+			marked = append(marked, server.Name)
+			s.AllWorkloads = s.AllWorkloads || server.Worker
+		} else if !server.Worker {
+			unmarked = append(unmarked, server.Name)
+		}
+	}
+	eligible, wanted := s.Servers, min(s.Servers, 3)
+	switch {
+	case len(marked) > 0:
+		s.Eligible, eligible, wanted = marked, len(marked), min(len(marked), 7)
+	case len(unmarked) > 0:
+		s.Eligible, eligible, wanted = unmarked, len(unmarked), min(len(unmarked), 3)
+	case s.Inventory != nil:
+		return errors.New("every server in the inventory is a worker; give 1 or 3 of them the role control-plane")
+	}
+	if s.ControlPlanes > eligible && s.Inventory != nil {
+		return fmt.Errorf("--control-planes is %d, but the roles in the inventory allow only %d; change the roles, or omit --control-planes", s.ControlPlanes, eligible)
+	}
+	if s.ControlPlanes == 0 {
+		s.ControlPlanes = wanted - (wanted+1)%2
+		if s.ControlPlanes < len(marked) {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("the inventory lists %d control planes, but etcd works best with 1, 3, 5 or 7 members; the cluster will have %d, and the rest will be workers", len(marked), s.ControlPlanes))
+		}
+	}
+	if eligible == s.Servers {
+		s.Eligible = nil
+	}
+	s.AllWorkloads = s.AllWorkloads || s.Servers == s.ControlPlanes
+	return nil
+}
+
+// describeServers derives the address family, discovery and firewall settings from the inventory.
+func (s *site) describeServers() error {
+	if s.Inventory == nil && s.Platform == cluster.PlatformStatic {
+		if s.Servers > 99 {
+			return fmt.Errorf("--platform static requires an entry for each of the %d servers; list them with --inventory", s.Servers)
+		}
+		for i := range s.Servers {
+			s.Examples = append(s.Examples, i+1)
+		}
+	}
+	lacks := func(ipv6 bool) int {
+		return slices.IndexFunc(s.Inventory, func(server inventory.Server) bool {
+			_, ok := server.Private(ipv6)
+			return !ok
+		})
+	}
+	no4, no6 := lacks(false), lacks(true)
+	if no4 >= 0 && no6 >= 0 {
+		return fmt.Errorf("%s has no private IPv4 address and %s has no private IPv6 address; give all servers in the inventory an address in the same family", s.Inventory[no4].Name, s.Inventory[no6].Name)
+	}
+	s.IPv6 = no4 >= 0
+	var eligible, others []string
+	for _, server := range s.Inventory {
+		a, _ := server.Private(s.IPv6)
+		if slices.Contains(s.Eligible, server.Name) {
+			eligible = append(eligible, a.String())
+		} else {
+			others = append(others, a.String())
+		}
+		s.trust(server)
+	}
+	// One running server is enough for discovery, and a control plane has to boot in any case.
+	s.Discovery = slices.Concat(eligible, others)[:min(len(s.Inventory), 7)]
+	return nil
+}
+
+// chooseEndpoint decides how clients reach the API server if --endpoint is not set.
+func (s *site) chooseEndpoint() {
+	if s.Endpoint != "" || s.ControlPlanes == 1 {
+		return
+	}
+	example := netip.MustParseAddr("198.51.100.92")
+	if s.IPv6 {
+		example = netip.MustParseAddr("2001:db8::92")
+	}
+	s.Endpoint = netip.AddrPortFrom(example, 6443).String()
+	if s.Platform == cluster.PlatformPacket { // its metadata has everything that BGP needs
+		s.ElasticIP = netip.PrefixFrom(example, example.BitLen()).String()
+	} else {
+		s.NeedsEndpoint = true
+	}
+}
+
+// KubernetesVersion returns the version in cluster.Template, so that every variant has the same one.
+func (site) KubernetesVersion() string {
+	c, _ := cluster.Parse("", cluster.Template("example", "", 1, 1))
+	return c.Spec.Kubernetes.Version
+}

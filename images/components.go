@@ -51,7 +51,7 @@ var componentList = []component{
 		},
 	},
 	{
-		name: "containerd", module: "github.com/containerd/containerd/v2", version: defaults.Containerd, dir: "containerd",
+		name: "containerd", module: "github.com/containerd/containerd/v2", version: defaults.Containerd, dir: sharedModule,
 		tags:   []string{"no_btrfs", "no_devmapper", "no_zfs"}, // snapshotters that need C libraries or unusual disks
 		stamps: []string{"github.com/containerd/containerd/v2/version.Version=" + defaults.Containerd},
 		programs: map[string]string{

@@ -320,18 +320,6 @@ func TestComponentsSharePackages(t *testing.T) {
 	if flannelDaemon.dir != sharedModule {
 		t.Errorf("flannel is pinned in %s, not beside Kubernetes", flannelDaemon.dir)
 	}
-	shared := 0
-	for module, v := range versions("containerd") {
-		if kubernetes[module] == nil || module == "k8s.io/cri-api" || module == "go.etcd.io/bbolt" {
-			continue
-		}
-		if shared++; !slices.Equal(v, kubernetes[module]) {
-			t.Errorf("containerd is built with %s %v, Kubernetes with %v: use the same versions in both", module, v, kubernetes[module])
-		}
-	}
-	if shared < 10 {
-		t.Errorf("%d modules of both were compared", shared)
-	}
 }
 
 // The test servers must run what userdata lock pins by default.

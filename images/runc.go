@@ -16,7 +16,7 @@ import (
 // are those of runc's static release, except for libpathrs, which Debian 12 lacks.
 var runcComponent = component{
 	name: "runc", module: "github.com/opencontainers/runc", version: defaults.Runc, dir: "runc",
-	tags:     []string{"seccomp", "netgo", "osusergo", "urfave_cli_no_template", "godbus_no_tcp"},
+	tags:     []string{"seccomp", "netgo", "osusergo", "urfave_cli_no_template"},
 	programs: map[string]string{"runc": "github.com/opencontainers/runc"},
 }
 

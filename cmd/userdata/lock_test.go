@@ -55,10 +55,10 @@ func tree() map[string]string {
 			files[p] = path.Base(p) + " itself"
 			files[p+suffix] = sum(files[p]) + "  " + path.Base(p) + "\n"
 		}
-		named("/github.com/containerd/containerd/releases/download/v2.4.2/containerd-static-2.4.2-linux-"+arch+".tar.gz", ".sha256sum")
+		named("/github.com/containerd/containerd/releases/download/v2.3.8/containerd-static-2.3.8-linux-"+arch+".tar.gz", ".sha256sum")
 		named("/github.com/containernetworking/plugins/releases/download/v1.9.1/cni-plugins-linux-"+arch+"-v1.9.1.tgz", ".sha256")
 		named("/github.com/kubernetes-sigs/cri-tools/releases/download/v1.36.0/crictl-v1.36.0-linux-"+arch+".tar.gz", ".sha256")
-		const dir = "/github.com/opencontainers/runc/releases/download/v1.6.1/"
+		const dir = "/github.com/opencontainers/runc/releases/download/v1.5.3/"
 		files[dir+"runc."+arch] = "runc for " + arch
 		fmt.Fprintf(&runc, "%s *runc.%s\n", sum("runc for "+arch), arch)
 		files["/muster/bootstrap_linux_"+arch] = "agent for " + arch
@@ -66,7 +66,7 @@ func tree() map[string]string {
 		files["/images-"+arch+".tar"] = "images for " + arch
 	}
 	runc.WriteString("-----BEGIN PGP SIGNATURE-----\n\niQIzBAEB\n-----END PGP SIGNATURE-----\n")
-	files["/github.com/opencontainers/runc/releases/download/v1.6.1/runc.sha256sum"] = runc.String()
+	files["/github.com/opencontainers/runc/releases/download/v1.5.3/runc.sha256sum"] = runc.String()
 	files["/muster/SHA256SUMS"] = own.String()
 	return files
 }
@@ -314,7 +314,7 @@ func TestLockCheck(t *testing.T) {
 	if code, _, stderr := b.userdata("lock"); code != 0 {
 		t.Fatal(stderr)
 	}
-	stale := strings.Replace(b.lock(), "version: v2.4.2", "version: v2.4.1", 1)
+	stale := strings.Replace(b.lock(), "version: v2.3.8", "version: v2.3.7", 1)
 	b.write("cluster.lock.yaml", stale)
 	code, _, stderr := b.userdata("lock", "--check")
 	if code != cli.Data || !strings.Contains(stderr, "cluster.lock.yaml is stale (line ") {

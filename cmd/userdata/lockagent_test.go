@@ -191,7 +191,7 @@ func TestLockFileOfEarlierRelease(t *testing.T) {
 			b := newBench(t)
 			asRelease(t, "v0.2.0")
 			for path := range tree() {
-				old := strings.NewReplacer("v1.6.1", "v1.4.3", "v2.4.2", "v2.3.4", "static-2.4.2", "2.3.4").Replace(path)
+				old := strings.NewReplacer("v1.5.3", "v1.4.3", "v2.3.8", "v2.3.4", "static-2.3.8", "2.3.4").Replace(path)
 				b.files[old] = b.files[path]
 				if file, ok := strings.CutSuffix(filepath.Base(old), ".tar.gz.sha256sum"); ok {
 					b.files[old] = hexSum(file + ".tar.gz itself")
@@ -199,12 +199,12 @@ func TestLockFileOfEarlierRelease(t *testing.T) {
 			}
 			b.edit(agentLine, tt.agent)
 			b.write("cluster.lock.yaml", strings.ReplaceAll(tt.lock, "http://mirror", b.server.URL))
-			b.run("lock --check", 0, "keeps containerd v2.3.4, but this userdata defaults to v2.4.2", "keeps runc v1.4.3")
+			b.run("lock --check", 0, "keeps containerd v2.3.4, but this userdata defaults to v2.3.8", "keeps runc v1.4.3")
 			b.run("lock", 0, "is up to date")
 			b.run("lock --list", 0, "containerd-2.3.4-linux-amd64")
 			b.render(tt.want, "containerd-2.3.4-linux-ARCH")
 			b.run("lock --update", 0)
-			b.render("containerd-static-2.4.2-linux-ARCH", "v1.6.1/runc.ARCH")
+			b.render("containerd-static-2.3.8-linux-ARCH", "v1.5.3/runc.ARCH")
 			if tt.agent == "" && strings.Contains(b.lock(), "name: agent") {
 				t.Error("--update pinned an agent for a baked image")
 			}

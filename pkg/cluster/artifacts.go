@@ -33,9 +33,9 @@ type ArtifactVersions struct {
 	// Agent is the muster release to install. If unset, spec.agent determines the
 	// agent.
 	Agent string `yaml:"agent,omitempty"`
-	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.4.2.
+	// Containerd is the containerd version. Must be v2.2.0 or later. Default: v2.3.8.
 	Containerd string `yaml:"containerd,omitempty"`
-	// Runc is the runc version. Default: v1.6.1.
+	// Runc is the runc version. Default: v1.5.3.
 	Runc string `yaml:"runc,omitempty"`
 	// CNIPlugins is the containernetworking/plugins version. Default: v1.9.1.
 	CNIPlugins string `yaml:"cniPlugins,omitempty"`

@@ -7,9 +7,10 @@ import (
 )
 
 // DefaultVersions returns the component versions that `userdata lock` pins unless the cluster file
-// sets others. The test servers run the same versions.
+// sets others. The test servers run the same versions. containerd 2.3 is the long-term support
+// release for Kubernetes 1.36, and runc is the version that containerd is tested with.
 func DefaultVersions() ArtifactVersions {
-	return ArtifactVersions{Containerd: "v2.4.2", Runc: "v1.6.1", CNIPlugins: "v1.9.1", Crictl: "v1.36.0"}
+	return ArtifactVersions{Containerd: "v2.3.8", Runc: "v1.5.3", CNIPlugins: "v1.9.1", Crictl: "v1.36.0"}
 }
 
 // formerDefaults are the defaults of earlier releases, which existing lock files pin. When you

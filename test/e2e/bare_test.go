@@ -130,7 +130,7 @@ func (s *site) isNode(c *formation) {
 		if err != nil {
 			return err
 		}
-		for _, want := range []string{s.server.Name, " Ready ", "v1.36.3", "containerd://2.4.2"} {
+		for _, want := range []string{s.server.Name, " Ready ", "v1.36.3", "containerd://2.3.8"} {
 			if !strings.Contains(strings.ReplaceAll(out, "containerd://v", "containerd://"), want) {
 				return fmt.Errorf("%q has no %q", out, want)
 			}

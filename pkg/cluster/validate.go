@@ -50,6 +50,7 @@ func (v *validator) validate(server bool) {
 	v.reachable()
 	v.ports()
 	v.static(server)
+	v.ssh()
 	v.upkeep()
 	if v.Spec.Unsafe.StateFilesystem {
 		v.warnf("spec.unsafe.stateFilesystem", "use it only on test servers", "votes are lost when a server loses power, which can result in two separate clusters")

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -26,13 +27,25 @@ func (c Contents) cloudConfig() string {
 	b.WriteString(cloudConfigHeader + c.comment())
 	// The node's own name must resolve; kubeadm warns otherwise. The host name itself
 	// is left to the platform.
-	b.WriteString("manage_etc_hosts: localhost\nwrite_files:\n")
+	if !c.merged.managesHosts {
+		b.WriteString("manage_etc_hosts: localhost\n")
+	}
+	b.WriteString(c.merged.settings)
+	if len(c.AuthorizedKeys) > 0 || c.merged.keys != "" {
+		b.WriteString("ssh_authorized_keys:\n")
+		for _, key := range c.AuthorizedKeys {
+			fmt.Fprintf(&b, "- %s\n", escapeYAML(strconv.Quote(key)))
+		}
+		b.WriteString(c.merged.keys)
+	}
+	// cloud-init stops at the first file that it cannot write, so muster's files come first.
+	b.WriteString("write_files:\n")
 	for _, f := range c.Files {
 		f.writeYAML(&b)
 	}
+	b.WriteString(c.merged.files + "runcmd:\n" + c.merged.commands)
 	// systemctl enable has systemd read its units again.
-	fmt.Fprintf(&b, `runcmd:
-- [systemctl, enable, %s]
+	fmt.Fprintf(&b, `- [systemctl, enable, %s]
 - [systemctl, start, --no-block, %s]
 `, strings.Join(c.Enable, ", "), c.Enable[len(c.Enable)-1])
 	return b.String()

@@ -29,6 +29,10 @@ type Contents struct {
 	Title  string   // what the user-data is for, one line of ASCII
 	Files  []File   // in this order, units last
 	Enable []string // units that start at every boot; the last needs the others and is started at once
+	// AuthorizedKeys are authorized_keys lines for the image's default user.
+	AuthorizedKeys []string
+
+	merged merged // set by With
 }
 
 // NewContents says what a cluster's servers with a prefix get. The cluster has its secret.
@@ -37,7 +41,11 @@ func NewContents(c cluster.Cluster, p layout.Prefix) (Contents, error) {
 	if !ok {
 		return Contents{}, fmt.Errorf("rendering user-data: unknown prefix %q, expected one of %v", p, layout.Prefixes)
 	}
-	return newContents(c, p, text)
+	contents, err := newContents(c, p, text)
+	for _, key := range c.Spec.SSH.AuthorizedKeys {
+		contents.AuthorizedKeys = append(contents.AuthorizedKeys, strings.TrimSpace(key))
+	}
+	return contents, err
 }
 
 // ownText is what is the same for each of a thousand servers, by prefix: the script that

@@ -21,12 +21,20 @@ type ignitionConfig struct {
 	Ignition struct {
 		Version string `json:"version"`
 	} `json:"ignition"`
+	Passwd struct {
+		Users []ignitionUser `json:"users"`
+	} `json:"passwd,omitzero"`
 	Storage struct {
 		Files []ignitionFile `json:"files"`
 	} `json:"storage"`
 	Systemd struct {
 		Units []ignitionUnit `json:"units"`
 	} `json:"systemd"`
+}
+
+type ignitionUser struct {
+	Name string   `json:"name"`
+	Keys []string `json:"sshAuthorizedKeys"`
 }
 
 type ignitionFile struct {
@@ -58,8 +66,12 @@ const dataURL = "data:;base64,"
 func (c Contents) ignition() (string, error) {
 	var doc ignitionConfig
 	doc.Ignition.Version = ignitionVersion
+	if len(c.AuthorizedKeys) > 0 {
+		doc.Passwd.Users = []ignitionUser{{"core", c.AuthorizedKeys}} // the default user of Flatcar and Fedora CoreOS
+	}
 	for _, f := range c.Files {
-		if name, is := strings.CutPrefix(f.Path, layout.UnitDir+"/"); is {
+		// A drop-in is in a subdirectory, and is written as a plain file.
+		if name, is := strings.CutPrefix(f.Path, layout.UnitDir+"/"); is && !strings.Contains(name, "/") {
 			doc.Systemd.Units = append(doc.Systemd.Units, ignitionUnit{name, true, f.Content})
 			continue
 		}
@@ -73,7 +85,7 @@ func (c Contents) ignition() (string, error) {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	err := e.Encode(doc)
-	return b.String(), err
+	return escapeJSON(b.String()), err
 }
 
 // readIgnition returns what an Ignition configuration of ours writes to path.

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	_ "embed"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -74,12 +75,16 @@ func (c Contents) Render(o Options) ([]byte, error) {
 		for _, f := range c.Files {
 			parts[f.Path] = len(f.Content)
 		}
+		maps.Copy(parts, c.merged.sizes)
 		return nil, &SizeError{Size: len(text), Platform: o.Platform, Format: o.Format, Parts: parts}
 	}
 	return []byte(text), nil
 }
 
 func (c Contents) write(f Format) (string, error) {
+	if len(c.merged.sizes) > 0 && (f == Script || f == Ignition) {
+		return "", fmt.Errorf("the %s format cannot include a cloud-config; use %s or %s", f, CloudConfig, MIME)
+	}
 	switch f {
 	case "", CloudConfig:
 		return c.cloudConfig(), nil

@@ -34,6 +34,10 @@ put() { # MODE PATH COMMAND: write the output of COMMAND to PATH atomically
 	for _, f := range c.Files {
 		f.writeShell(&b)
 	}
+	if len(c.AuthorizedKeys) > 0 {
+		c.keyInstaller().writeShell(&b)
+		fmt.Fprintf(&b, "sh %s || echo 'muster: cannot install spec.ssh.authorizedKeys; continuing without them' >&2\n", keyInstallerPath)
+	}
 	// As manage_etc_hosts does for cloud-config: the node's own name must resolve.
 	// DNS is not asked: where it is down, that would take half a minute.
 	b.WriteString(`name=$(uname -n)

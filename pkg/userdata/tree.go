@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -29,6 +30,10 @@ type Node struct {
 func (c Contents) Tree() []Node {
 	var out []Node
 	var preset strings.Builder
+	if len(c.AuthorizedKeys) > 0 {
+		c.Files = append(slices.Clip(c.Files), c.keyInstaller(), File{unitPath(keyUnitName), 0o644, keyUnit})
+		c.Enable = append([]string{keyUnitName}, c.Enable...)
+	}
 	for _, f := range c.Files {
 		out = append(out, Node{File: f})
 	}

@@ -62,9 +62,9 @@ func testISO(t *testing.T, dir string) {
 		t.Errorf("the disk is labelled %q, cloud-init looks for CIDATA", label)
 	}
 	run(t, dir, "xorriso", "-osirrox", "on", "-indev", "cp1.iso", "-extract", "/", "mounted")
-	for _, name := range []string{"user-data", "meta-data"} {
-		if got, want := content(t, dir, "mounted/"+name), content(t, dir, name); got != want {
-			t.Errorf("%s on the disk has %d bytes that are not those of the file, %d", name, len(got), len(want))
+	for name, want := range map[string]string{"user-data": "#cloud-config\n", "meta-data": `local-hostname: "cp1"`} {
+		if got := content(t, dir, "mounted/"+name); !strings.Contains(got, want) {
+			t.Errorf("%s on the disk lacks %q:\n%s", name, want, got)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestCompletion(t *testing.T) {
 	for _, row := range []struct{ line, want string }{
 		{"userdata re", "render"},
 		{"userdata check --lo", "--lock"},
-		{"userdata render --format i", "ignition"},
+		{"userdata render --format ig", "ignition"},
 		{"userdata render --role w", "worker"},
 		{"userdata show -o j", "json"},
 		{"userdata completion z", "zsh"},

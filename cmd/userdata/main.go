@@ -1,7 +1,7 @@
 // Command userdata is the generator: it writes a cluster file to start from,
 // checks it, and renders the user-data that servers boot with. It runs on
-// anybody's machine, needs no privileges, and talks to nobody but to mirrors when
-// it locks.
+// anybody's machine and needs no privileges. It uses the network only to download
+// pinned files, and to serve them to booting servers.
 package main
 
 import (
@@ -27,7 +27,7 @@ func program() cli.Program {
 	return cli.Program{
 		Name: "userdata", Width: 11, Values: flagValues,
 		Commands: []cli.Command{
-			initCommand, lockCommand, checkCommand, renderCommand, planCommand, diffCommand, showCommand, rotateCommand, inviterCommand, schemaCommand, versionCommand,
+			initCommand, lockCommand, checkCommand, renderCommand, serveCommand, planCommand, diffCommand, showCommand, rotateCommand, inviterCommand, schemaCommand, versionCommand,
 			cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand(),
 		},
 		Intro: `userdata generates the user-data that turns servers into a Kubernetes cluster.
@@ -41,6 +41,7 @@ Example:
   userdata lock                      # pin artifacts by sha256 in cluster.lock.yaml
   userdata check                     # validate cluster.yaml
   userdata render > user-data        # generate one user-data file for all servers
+  userdata serve                     # serve the agent and artifacts during the first boot
 
 Exit status: 0 success, 1 failure, 64 usage error, 65 invalid or missing cluster file.
 Run userdata COMMAND --help for more information about a command.
@@ -106,7 +107,7 @@ func flagValues(f *flag.Flag) []string {
 	switch f.Name {
 	case "format":
 		var formats []string
-		for _, f := range append(userdata.Formats, userdata.Tree) {
+		for _, f := range renderFormats {
 			formats = append(formats, string(f))
 		}
 		return formats

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strconv"
 
@@ -30,6 +31,10 @@ All formats produce the same result on the server:
   mime          compressed cloud-config, for cloud-init on platforms with small size limits
   ignition      Ignition 3.4, for Flatcar, Fedora CoreOS and other systems without cloud-init
   dir           a directory tree, for an image: bootstrap bake --user-data DIR
+  iso           a NoCloud disk that includes the agent, for virtual media or a USB stick
+
+Use --with to merge your own cloud-config into the cloud-config, mime or iso format. Lists
+are combined, and your runcmd commands run before muster starts.
 
 Binaries are installed under /usr/local, or under /opt with ignition because Flatcar's
 /usr is read-only. Use --prefix to change this. For an image built with bootstrap bake,
@@ -54,28 +59,24 @@ Examples:
   userdata render > user-data
   userdata render --format ignition --limit nocloud > config.ign
   userdata render --format ignition --prefix /usr/local > config.ign      # Fedora CoreOS only
+  userdata render --with site.yaml > user-data
+  userdata render --format iso > cidata.iso
+  userdata render --format iso --per-server spec --output-dir out
   userdata render --per-server servers.txt --output-dir out
   userdata render --per-server servers.txt | jq -r 'select(.server == "cp1").userData'
   userdata render --join --ca sha256:HEX > join-user-data   # bootstrap status -o json shows caHash
   userdata render --join --ca sha256:HEX --role worker --for 48h --servers 5 > join-user-data
   userdata render -f - --secret /run/secrets/k8s-bgp < cluster.yaml > user-data
 
-Exit codes: 0 success, 1 a file cannot be read or written or the secret store failed,
-64 usage error, 65 the cluster file, lock file or secret is invalid or missing, or the
-user-data is too large.
+Exit codes: 0 success, 1 a file cannot be read, written or downloaded, or the secret store
+failed, 64 usage error, 65 the cluster file, lock file, secret or --with file is invalid
+or missing, or the user-data is too large.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var r renderFlags
-		file, lock := fileFlag(set), lockFlag(set)
-		set.StringVar(&r.secret, "secret", "", "the secret `file` (default: NAME.secret next to the cluster file)")
-		set.StringVar(&r.token, "api-token", "", "the token `file` for packetAPI discovery (default: NAME.api-token next to the cluster file)")
-		set.StringVar(&r.identity, "identity", "", "the age identity `file` used to decrypt a secret named *.age")
-		set.StringVar(&r.format, "format", string(userdata.CloudConfig), "the `format`: cloud-config, script, mime, ignition or dir")
-		set.StringVar(&r.prefix, "prefix", "", "the `directory` to install binaries under: /usr/local or /opt (default: /opt with ignition, otherwise /usr/local)")
+		file := r.commonFlags(set)
+		set.StringVar(&r.format, "format", string(userdata.CloudConfig), "the `format`: cloud-config, script, mime, ignition, dir or iso")
 		limit := limitFlag(set)
-		set.BoolVar(&r.join, "join", false, "render for servers that join an existing cluster; requires --ca")
-		set.StringVar(&r.ca, "ca", "", "the cluster CA `hash`: sha256: followed by 64 hex digits; requires --join")
-		r.invite.flags(set)
 		set.StringVar(&r.role, "role", "", "render for servers with this `ROLE`: control-plane or worker")
 		set.StringVar(&r.server, "server", "", "render only for the server with this `hostname`")
 		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line), or pass \"spec\" to use spec.static")
@@ -85,7 +86,12 @@ user-data is too large.
 			if err != nil {
 				return err
 			}
-			r.file, r.lock, r.limit = named, *lock, *limit
+			r.file, r.limit, r.seed = named, *limit, r.format == formatISO
+			explicit := false
+			set.Visit(func(f *flag.Flag) { explicit = explicit || f.Name == "limit" })
+			if r.seed && !explicit {
+				r.limit = noCloudLimit
+			}
 			if err := r.check(); err != nil {
 				return err
 			}
@@ -104,7 +110,44 @@ type renderFlags struct {
 	role, server, list, dir string
 	invite                  invite
 	options                 userdata.Options
+	withFiles               []string
+	with                    []userdata.CloudConfigFile // the content of withFiles
+	seed                    bool                       // the user-data is for a NoCloud seed
+	from                    string
+	dns                     []netip.Addr
 }
+
+// commonFlags declares the flags that render and serve share, and returns the result of fileFlag.
+func (r *renderFlags) commonFlags(set *flag.FlagSet) func(names []string) (string, error) {
+	set.StringVar(&r.secret, "secret", "", "the secret `file` (default: NAME.secret next to the cluster file)")
+	set.StringVar(&r.token, "api-token", "", "the token `file` for packetAPI discovery (default: NAME.api-token next to the cluster file)")
+	set.StringVar(&r.identity, "identity", "", "the age identity `file` used to decrypt a secret named *.age")
+	set.StringVar(&r.prefix, "prefix", "", "the `directory` to install binaries under: /usr/local or /opt (default: /opt with ignition, otherwise /usr/local)")
+	set.BoolVar(&r.join, "join", false, "render for servers that join an existing cluster; requires --ca")
+	set.StringVar(&r.ca, "ca", "", "the cluster CA `hash`: sha256: followed by 64 hex digits; requires --join")
+	r.invite.flags(set)
+	set.StringVar(&r.from, "from", "", "read pinned files from this `directory` instead of their URLs")
+	set.Func("with", "a cloud-config `file` to merge into the user-data; can be repeated", func(file string) error {
+		r.withFiles = append(r.withFiles, file)
+		return nil
+	})
+	set.Func("dns", "a name server `address` for NoCloud seeds with a static network configuration; can be repeated", func(text string) error {
+		a, err := netip.ParseAddr(text)
+		if err != nil {
+			return errors.New("expected an IP address")
+		}
+		r.dns = append(r.dns, a)
+		return nil
+	})
+	file, lock := fileFlag(set), lockFlag(set)
+	return func(names []string) (string, error) {
+		r.lock = *lock
+		return file(names)
+	}
+}
+
+// renderFormats are the values of --format.
+var renderFormats = slices.Concat(userdata.Formats, []userdata.Format{userdata.Tree, formatISO})
 
 // check refuses a command line that contradicts itself.
 func (r *renderFlags) check() error {
@@ -112,12 +155,23 @@ func (r *renderFlags) check() error {
 		return err
 	}
 	wrong := func(format string, args ...any) error { return cli.Exit(cli.Usage, fmt.Errorf(format, args...)) }
-	formats := append(slices.Clone(userdata.Formats), userdata.Tree)
 	r.options.Format = userdata.Format(r.format)
 	r.options.Prefix = cmp.Or(layout.Prefix(r.prefix), r.options.Format.Prefix())
+	disk := r.format == formatISO
+	if disk {
+		r.options.Format = userdata.CloudConfig
+	}
 	switch tree := r.options.Format == userdata.Tree; {
-	case !slices.Contains(formats, r.options.Format):
-		return wrong("--format %q: expected one of %v", r.format, formats)
+	case !slices.Contains(renderFormats, r.options.Format):
+		return wrong("--format %q: expected one of %v", r.format, renderFormats)
+	case len(r.withFiles) > 0 && r.options.Format != userdata.CloudConfig && r.options.Format != userdata.MIME:
+		return wrong("--format %s cannot include a cloud-config: use --format cloud-config, mime or iso, or remove --with", r.format)
+	case !r.seed && (r.from != "" || len(r.dns) > 0):
+		return wrong("--from and --dns require --format iso")
+	case disk && r.list != "" && r.dir == "":
+		return wrong("--format iso with --per-server requires --output-dir, the directory to write the images to")
+	case disk && r.dir == "" && stdoutIsTerminal():
+		return wrong("--format iso writes binary data, but standard output is a terminal: redirect it, as in > cidata.iso")
 	case !slices.Contains(layout.Prefixes, r.options.Prefix):
 		return wrong("--prefix %q: expected one of %v", r.prefix, layout.Prefixes)
 	case tree && r.dir == "":
@@ -180,57 +234,75 @@ func joining(c *cluster.Cluster, file, ca string) error {
 	return nil
 }
 
-// render writes user-data where the flags say.
-func render(ctx context.Context, s cli.Streams, r renderFlags) error {
+// load reads the cluster with its secrets, and the files in --with.
+func (r *renderFlags) load(ctx context.Context, s cli.Streams) (cluster.Cluster, error) {
 	c, problems, err := load(s, r.file, r.lock, r.join)
 	if err != nil {
-		return err
+		return c, err
 	}
 	if show(s.Err, problems) > 0 {
-		return errReported
+		return c, errReported
 	}
 	for _, a := range c.Spec.Addons {
 		if cluster.IsHidden(a.Inline) {
-			return cli.Exit(cli.Data, fmt.Errorf("add-on %s in %s is %s, a placeholder for redacted manifests: restore the original manifests", a.Name, r.file, cluster.Hidden))
+			return c, cli.Exit(cli.Data, fmt.Errorf("add-on %s in %s is %s, a placeholder for redacted manifests: restore the original manifests", a.Name, r.file, cluster.Hidden))
 		}
 	}
 	if key := c.Spec.Upkeep.Snapshots.S3.SecretAccessKey; key == cluster.Hidden {
-		return cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder for a redacted value: restore the original key", r.file, cluster.Hidden))
+		return c, cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder for a redacted value: restore the original key", r.file, cluster.Hidden))
 	} else if key != "" {
 		fmt.Fprintln(s.Err, "warning: this user-data contains the S3 key, which the provider and every server can read: restrict the key to s3:PutObject and s3:AbortMultipartUpload, or use secretName")
 	}
 	if r.ca != "" {
 		if err := joining(&c, r.file, r.ca); err != nil {
-			return err
+			return c, err
 		}
 	}
 	if err := r.read(ctx, s, r.file, &c); err != nil {
-		return err
+		return c, err
 	}
-	if err := r.invite.sign(s, r, &c); err != nil {
-		return err
+	if err := r.invite.sign(s, *r, &c); err != nil {
+		return c, err
 	}
 	warnOfReaders(s.Err, c)
-	warnOfImage(s.Err, c, r.format)
-	one := userdata.Server{Name: r.server, Role: member.Role(r.role)}
-	if r.list == "" {
-		if r.options.Format == userdata.Tree {
-			return writeTree(r.dir, c, one, r.options.Prefix)
-		}
-		data, err := renderOne(c, one, r.options)
+	for _, file := range r.withFiles {
+		name, data, err := readLimited(s, file)
 		if err != nil {
-			return err
+			return c, fmt.Errorf("--with: %w", err)
 		}
-		_, err = s.Out.Write(data)
-		return err
+		r.with = append(r.with, userdata.CloudConfigFile{Name: name, Data: data})
 	}
-	servers, err := readServers(s, r.list, c)
+	return c, nil
+}
+
+// render writes user-data where the flags say.
+func render(ctx context.Context, s cli.Streams, r renderFlags) error {
+	c, err := r.load(ctx, s)
 	if err != nil {
 		return err
 	}
-	noteServers(s.Err, servers, c.Spec)
-	if r.dir != "" {
-		return writeFiles(r.dir, c, servers, r.options)
+	warnOfImage(s.Err, c, r.format)
+	servers := []userdata.Server{{Name: r.server, Role: member.Role(r.role)}}
+	if r.list != "" {
+		if servers, err = readServers(s, r.list, c); err != nil {
+			return err
+		}
+		noteServers(s.Err, servers, c.Spec)
 	}
-	return writeLines(s.Out, c, servers, r.options)
+	switch {
+	case r.format == formatISO:
+		return r.writeISOs(ctx, s, c, servers)
+	case r.options.Format == userdata.Tree:
+		return writeTree(r.dir, c, servers[0], r.options.Prefix)
+	case r.dir != "":
+		return r.writeFiles(c, servers)
+	case r.list != "":
+		return r.writeLines(s.Out, c, servers)
+	}
+	data, err := r.renderOne(c, servers[0])
+	if err != nil {
+		return err
+	}
+	_, err = s.Out.Write(data)
+	return err
 }

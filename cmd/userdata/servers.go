@@ -13,6 +13,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/seed"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -28,14 +29,9 @@ var hostname = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])
 
 // readServers reads the list that --per-server names.
 func readServers(s cli.Streams, list string, c cluster.Cluster) ([]userdata.Server, error) {
-	var out []userdata.Server
 	switch list {
 	case fromSpec:
-		for _, d := range c.Spec.Static {
-			if d.Hostname != "" { // an overlay may leave it to the platform
-				out = append(out, userdata.Server{Name: d.Hostname})
-			}
-		}
+		out := staticServers(c)
 		if len(out) == 0 {
 			return nil, cli.Exit(cli.Data, errors.New("--per-server spec requires servers in spec.static, but the cluster file has none; specify a file with one hostname per line"))
 		}
@@ -49,6 +45,16 @@ func readServers(s cli.Streams, list string, c cluster.Cluster) ([]userdata.Serv
 	}
 	defer f.Close()
 	return parseServers(list, f)
+}
+
+// staticServers returns the servers in spec.static that have a hostname.
+func staticServers(c cluster.Cluster) (out []userdata.Server) {
+	for _, d := range c.Spec.Static {
+		if d.Hostname != "" { // an overlay may leave it to the platform
+			out = append(out, userdata.Server{Name: d.Hostname})
+		}
+	}
+	return out
 }
 
 // between says that r stands between words, or around them: in lists that spreadsheets save, too.
@@ -130,13 +136,13 @@ type line struct {
 
 // renderEach gives every server's user-data to take, in the order of the list. What two servers
 // have in common is rendered once.
-func renderEach(c cluster.Cluster, servers []userdata.Server, o userdata.Options, take func(userdata.Server, []byte) error) error {
+func (r renderFlags) renderEach(c cluster.Cluster, servers []userdata.Server, take func(userdata.Server, []byte) error) error {
 	same := map[member.Role][]byte{}
 	for _, server := range servers {
 		data := same[server.Role]
 		if data == nil || c.Spec.Platform == cluster.PlatformStatic {
 			var err error
-			if data, err = renderOne(c, server, o); err != nil {
+			if data, err = r.renderOne(c, server); err != nil {
 				return err
 			}
 			same[server.Role] = data
@@ -149,12 +155,22 @@ func renderEach(c cluster.Cluster, servers []userdata.Server, o userdata.Options
 }
 
 // renderOne renders for one server, or for all of them.
-func renderOne(c cluster.Cluster, server userdata.Server, o userdata.Options) ([]byte, error) {
+func (r renderFlags) renderOne(c cluster.Cluster, server userdata.Server) ([]byte, error) {
 	own, err := server.Of(c)
 	if err != nil {
 		return nil, cli.Exit(cli.Data, err)
 	}
-	data, err := userdata.Render(own, o)
+	contents, err := userdata.NewContents(own, r.options.Prefix)
+	if err != nil {
+		return nil, err
+	}
+	if r.seed {
+		contents.Files = append(contents.Files, seed.KeepInstance)
+	}
+	if contents, err = contents.With(r.with...); err != nil {
+		return nil, cli.Exit(cli.Data, err)
+	}
+	data, err := contents.Render(r.options)
 	var size *userdata.SizeError
 	if errors.As(err, &size) {
 		return nil, cli.Exit(cli.Data, err)
@@ -173,12 +189,12 @@ func unread(err error) error {
 }
 
 // writeLines prints one JSON object for each server.
-func writeLines(w io.Writer, c cluster.Cluster, servers []userdata.Server, o userdata.Options) error {
+func (r renderFlags) writeLines(w io.Writer, c cluster.Cluster, servers []userdata.Server) error {
 	out := bufio.NewWriter(w)
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
-	err := renderEach(c, servers, o, func(s userdata.Server, data []byte) error {
-		return e.Encode(line{s.Name, s.Role, o.Format, string(data)})
+	err := r.renderEach(c, servers, func(s userdata.Server, data []byte) error {
+		return e.Encode(line{s.Name, s.Role, r.options.Format, string(data)})
 	})
 	if err != nil {
 		return err
@@ -187,12 +203,12 @@ func writeLines(w io.Writer, c cluster.Cluster, servers []userdata.Server, o use
 }
 
 // writeFiles writes the user-data of each server to a file of its name.
-func writeFiles(dir string, c cluster.Cluster, servers []userdata.Server, o userdata.Options) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func (r renderFlags) writeFiles(c cluster.Cluster, servers []userdata.Server) error {
+	if err := os.MkdirAll(r.dir, 0o700); err != nil {
 		return err
 	}
-	return renderEach(c, servers, o, func(s userdata.Server, data []byte) error {
-		return replaceFile(filepath.Join(dir, s.Name), data, 0o600)
+	return r.renderEach(c, servers, func(s userdata.Server, data []byte) error {
+		return replaceFile(filepath.Join(r.dir, s.Name), data, 0o600)
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/iso"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/userdata"
@@ -66,7 +67,7 @@ func readRendered(s cli.Streams, file string) (cluster.Cluster, error) {
 	return readEither(s, file)
 }
 
-// readLimited reads a file, but no endless one.
+// readLimited reads a file of limited size, or the user-data in an image from render --format iso.
 func readLimited(s cli.Streams, file string) (name string, data []byte, err error) {
 	const most = 16 << 20 // twice what compressed user-data may unpack to
 	name, in := "<stdin>", s.In
@@ -79,6 +80,9 @@ func readLimited(s cli.Streams, file string) (name string, data []byte, err erro
 		}
 		defer f.Close()
 		name, in = file, f
+		if inside, err := iso.Open(f, "user-data"); err == nil {
+			in = inside
+		}
 	}
 	data, err = io.ReadAll(io.LimitReader(in, most+1))
 	if err == nil && len(data) > most {

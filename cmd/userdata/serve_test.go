@@ -42,9 +42,9 @@ spec:
 `
 
 const (
-	siteSecret  = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
-	agentPath   = "/muster/local/bootstrap_linux_amd64"
-	kubeletPath = "/dl.k8s.io/release/v1.36.3/bin/linux/amd64/kubelet"
+	siteSecret    = "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA="
+	servedAgent   = "/muster/local/bootstrap_linux_amd64"
+	servedKubelet = "/dl.k8s.io/release/v1.36.3/bin/linux/amd64/kubelet"
 )
 
 // site is a locked cluster file, and the mirror that it names.
@@ -194,11 +194,11 @@ func TestServeFiles(t *testing.T) {
 		status int
 		want   []byte
 	}{
-		{agentPath, nil, 200, agent},
+		{servedAgent, nil, 200, agent},
 		{"/own/agent-amd64", []string{"Accept-Encoding", "gzip;q=0"}, 200, agent},
-		{agentPath, []string{"Accept-Encoding", "gzip", "Range", "bytes=7-"}, 206, agent[7:]},
-		{kubeletPath, []string{"Accept-Encoding", "gzip"}, 200, kubelet},
-		{"/base" + kubeletPath, []string{"Range", "bytes=1000-"}, 206, kubelet[1000:]},
+		{servedAgent, []string{"Accept-Encoding", "gzip", "Range", "bytes=7-"}, 206, agent[7:]},
+		{servedKubelet, []string{"Accept-Encoding", "gzip"}, 200, kubelet},
+		{"/base" + servedKubelet, []string{"Range", "bytes=1000-"}, 206, kubelet[1000:]},
 		{"/" + s.archive, nil, 200, pinnedContent(cluster.AllImages)},
 		{"/muster/local/bootstrap_linux_arm64", nil, 404, nil},
 		{"/lab.secret", nil, 404, nil},
@@ -212,7 +212,7 @@ func TestServeFiles(t *testing.T) {
 			t.Errorf("%s: logged %+v", row.path, logged)
 		}
 	}
-	response, body, _ := r.get(r.base+agentPath, "Accept-Encoding", "br, gzip")
+	response, body, _ := r.get(r.base+servedAgent, "Accept-Encoding", "br, gzip")
 	unpacked, err := gzip.NewReader(bytes.NewReader(body))
 	s.must(err)
 	if got, _ := io.ReadAll(unpacked); !bytes.Equal(got, agent) || response.Header.Get("Content-Encoding") != "gzip" {
@@ -231,17 +231,17 @@ func TestServeOnlyVerifiedFiles(t *testing.T) {
 	s := newSite(t)
 	good := pinnedContent("kubelet")
 	cached := fmt.Sprintf("cache/muster/downloads/%x", sha256.Sum256(good))
-	s.upstream["/base"+kubeletPath] = pinnedContent("kubelot")
+	s.upstream["/base"+servedKubelet] = pinnedContent("kubelot")
 	s.write(cached, pinnedContent("kubelit"))
 	r := s.start()
-	if response, _, logged := r.get(r.base + kubeletPath); response.StatusCode != 502 || r.unavailable != 1 || !strings.Contains(logged.Error, "sha256 is") {
+	if response, _, logged := r.get(r.base + servedKubelet); response.StatusCode != 502 || r.unavailable != 1 || !strings.Contains(logged.Error, "sha256 is") {
 		t.Errorf("corrupt cache and mirror: %s, %d unavailable, %+v", response.Status, r.unavailable, logged)
 	}
 	s.mu.Lock()
-	s.upstream["/base"+kubeletPath] = good
+	s.upstream["/base"+servedKubelet] = good
 	s.mu.Unlock()
 	for _, when := range []string{"the mirror was repaired", "the cache was modified"} {
-		if response, body, _ := r.get(r.base + kubeletPath); !bytes.Equal(body, good) {
+		if response, body, _ := r.get(r.base + servedKubelet); !bytes.Equal(body, good) {
 			t.Errorf("after %s: %s, %d bytes", when, response.Status, len(body))
 		}
 		s.write(cached, []byte("modified"))
@@ -250,16 +250,16 @@ func TestServeOnlyVerifiedFiles(t *testing.T) {
 
 func TestServeDownloadsOnceForConcurrentClients(t *testing.T) {
 	s := newSite(t)
-	good := s.upstream["/base"+kubeletPath]
-	delete(s.upstream, "/base"+kubeletPath)
+	good := s.upstream["/base"+servedKubelet]
+	delete(s.upstream, "/base"+servedKubelet)
 	r := s.start()
 	s.mu.Lock()
-	s.upstream["/base"+kubeletPath], s.downloads["/base"+kubeletPath] = good, 0
+	s.upstream["/base"+servedKubelet], s.downloads["/base"+servedKubelet] = good, 0
 	s.mu.Unlock()
 	var clients sync.WaitGroup
 	for range 8 {
 		clients.Go(func() {
-			response, err := http.Get(r.base + kubeletPath)
+			response, err := http.Get(r.base + servedKubelet)
 			if err != nil {
 				t.Error(err)
 				return
@@ -271,16 +271,16 @@ func TestServeDownloadsOnceForConcurrentClients(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	if n := s.downloads["/base"+kubeletPath]; n != 1 {
+	if n := s.downloads["/base"+servedKubelet]; n != 1 {
 		t.Errorf("%d downloads", n)
 	}
 }
 
 func TestServeFromDirectory(t *testing.T) {
 	s := newSite(t)
-	s.write("mirror"+kubeletPath, pinnedContent("kubelet"))
+	s.write("mirror"+servedKubelet, pinnedContent("kubelet"))
 	r := s.start("--from", "mirror")
-	_, body, _ := r.get(r.base + kubeletPath)
+	_, body, _ := r.get(r.base + servedKubelet)
 	r.stop(os.Interrupt)
 	if !bytes.Equal(body, pinnedContent("kubelet")) || len(s.downloads) > 0 || !strings.Contains(r.stderr.String(), "warning: kubeadm (amd64) is unavailable") {
 		t.Errorf("got %d bytes after downloads %v\n%s", len(body), s.downloads, &r.stderr)

@@ -79,7 +79,7 @@ list=(
 	"linux-image-$arch" initramfs-tools busybox zstd "grub-efi-$arch-bin"
 	systemd-sysv systemd-timesyncd systemd-resolved dbus udev kmod netbase procps e2fsprogs
 	cloud-init cloud-guest-utils fdisk netplan.io openssh-server sudo ca-certificates curl less iputils-ping
-	iproute2 iptables nftables conntrack ethtool socat
+	iproute2 iptables conntrack ethtool socat
 )
 [ "$arch" != amd64 ] || list+=(grub-pc-bin)
 

@@ -12,6 +12,7 @@ spec:
       hostname: second
       addresses: [{address: 10.99.19.12/24, gateway: 10.99.19.1}]
   servers: {expect: 1, controlPlanes: 1, workloads: all}
+  agent: {from: image}
   time: {require: peers}
   discovery: [{static: [10.99.19.11]}]
   kubernetes:

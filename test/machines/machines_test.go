@@ -74,15 +74,7 @@ func testLife(t *testing.T, s *server) {
 		}
 	}
 
-	s.sh(t, "systemctl daemon-reload; systemd-run --on-active=1s --timer-property=AccuracySec=1ms systemctl reboot")
-	began := time.Now()
-	select {
-	case <-s.power.ended:
-		t.Logf("off after %.0f s of its own", time.Since(began).Seconds()/slowdown)
-	case <-time.After(40 * time.Second * slowdown):
-		t.Error("the control plane is not off within 40 s")
-		<-s.power.ended
-	}
+	s.reboot(t)
 	s.on(t)
 	s.serves(t, "reboot")
 	order := regexp.MustCompile(`(?s)Stopped muster-announce.*stopped container=default/web-.*(stopped|killed) container=\S+/kube-apiserver.*stopped container=\S+/etcd`)
@@ -96,17 +88,39 @@ func testLife(t *testing.T, s *server) {
 	s.serves(t, "power loss")
 }
 
+// reboot asks the server to reboot, and waits until QEMU has exited.
+func (s *server) reboot(t *testing.T) {
+	t.Helper()
+	s.sh(t, "systemctl daemon-reload; systemd-run --on-active=1s --timer-property=AccuracySec=1ms systemctl reboot")
+	began := time.Now()
+	select {
+	case <-s.power.ended:
+		t.Logf("off after %.0f s of its own", time.Since(began).Seconds()/slowdown)
+	case <-time.After(40 * time.Second * slowdown):
+		t.Error("the control plane is not off within 40 s")
+		<-s.power.ended
+	}
+}
+
 // serves waits for an answer of the Service through the router, and for the agent to agree.
 func (s *server) serves(t *testing.T, after string) {
 	t.Helper()
+	s.servesAt(t, after, "147.75.40.8")
+}
+
+// lastPhase prints the phase that the agent entered last during this boot.
+const lastPhase = "journalctl -b -u muster -g 'msg=phase' -n 1"
+
+func (s *server) servesAt(t *testing.T, after, address string) {
+	t.Helper()
 	until(t, after+": a pod on "+s.name+" answers", func() error {
-		out, err := machine.Output(t.Context(), machine.InNetns(s.netns, "curl", "--noproxy", "*", "-sS", "--max-time", "4", "http://147.75.40.8")...)
+		out, err := machine.Output(t.Context(), machine.InNetns(s.netns, "curl", "--noproxy", "*", "-sS", "--max-time", "4", "http://"+address)...)
 		if err == nil && !strings.HasPrefix(out, "served by "+s.name) {
 			err = fmt.Errorf("the answer is %q", out)
 		}
 		return err
 	})
-	s.says(t, "and it is ready", "journalctl -b -u muster -g 'msg=phase' -n 1", "phase=ready")
+	s.says(t, "and it is ready", lastPhase, "phase=ready")
 }
 
 func testBareNetwork(t *testing.T, s *server) {

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -116,8 +117,9 @@ func (p process) kill() {
 type server struct {
 	*rack
 	name  string
-	host  int // the last byte of its address
-	board int // of its UUID and MAC address
+	user  string // logs in and runs scripts with sudo; empty means root
+	host  int    // the last byte of its address
+	board int    // of its UUID and MAC address
 	more  []string
 	power process
 }
@@ -162,9 +164,15 @@ func drive(t *testing.T, label string, files map[string]string) []string {
 func (s *server) ask(ctx context.Context, script string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
+	if s.user != "" {
+		script = "sudo sh -c " + quote(script)
+	}
 	return machine.Output(ctx, machine.InNetns(s.netns, "ssh", "-F", "none", "-i", s.key, "-o", "BatchMode=yes", "-o", "StrictHostKeyChecking=no", "-o", "UserKnownHostsFile=/dev/null",
-		"-o", "LogLevel=ERROR", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10", fmt.Sprint("root@10.99.19.", s.host), script)...)
+		"-o", "LogLevel=ERROR", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10", fmt.Sprint(cmp.Or(s.user, "root"), "@10.99.19.", s.host), script)...)
 }
+
+// quote returns text as one shell word.
+func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func (s *server) sh(t *testing.T, script string) string {
 	t.Helper()

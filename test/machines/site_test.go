@@ -30,7 +30,11 @@ type site struct {
 	pinned                []string // flags of the recipe
 }
 
-func newSite(t *testing.T) *site {
+// emulationArgs are kernel arguments. Without the first, every clock read leaves the emulation.
+const emulationArgs = "tsc=reliable mitigations=off"
+
+// newEmptySite has only an SSH key.
+func newEmptySite(t *testing.T) *site {
 	s := &site{dir: t.TempDir(), arch: "amd64", logs: os.Getenv("MUSTER_MACHINES")}
 	if s.logs == "" {
 		t.Skip("MUSTER_MACHINES is not set: make image-test runs this")
@@ -43,11 +47,17 @@ func newSite(t *testing.T) *site {
 	must(t, err)
 	// With more features than Nehalem's, emulation is slower.
 	s.qemu = append(unpackQEMU(t, filepath.Join(s.cache, "qemu-trixie")), "-machine", "q35", "-cpu", "Nehalem,+aes,+pclmulqdq,+rdrand,+fsgsbase")
+	s.key = s.path("key")
+	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", s.key)
+	return s
+}
+
+// newSite also has a cluster file and its secret, and the files that bake adds to each disk.
+func newSite(t *testing.T) *site {
+	s := newEmptySite(t)
 	write(t, s.path("cluster.yaml"), strings.ReplaceAll(clusterFile, "@KUBERNETES@", images.KubernetesVersion))
 	write(t, s.path("web.yaml"), visit.Manifest("web", 0))
 	write(t, s.path("rack.secret"), base64.StdEncoding.EncodeToString([]byte(strings.Repeat("rack", 8))))
-	s.key = s.path("key")
-	run(t, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", s.key)
 	write(t, s.path("overlay/root/.ssh/authorized_keys"), run(t, "cat", s.key+".pub"))
 	write(t, s.path("overlay/etc/cloud/cloud.cfg.d/99-emulation.cfg"), "ssh_genkeytypes: [ed25519] # RSA takes half a minute\n")
 	return s
@@ -60,7 +70,7 @@ func (s *site) pin(t *testing.T) {
 	must(t, err)
 	must(t, mirror.Lay(s.path("mirror/mirror.invalid"), image.Lower))
 	file := s.path("cluster.yaml")
-	write(t, file, run(t, "cat", file)+`  artifacts: {mirrors: ["http://mirror.invalid"], architectures: [amd64], versions: `+mirror.Versions+"}\n")
+	write(t, file, run(t, "cat", file)+`  artifacts: {mirrors: ["http://mirror.invalid"], architectures: [amd64]}`+"\n")
 	t.Log(run(t, userdata, "lock", "-f", file, "--from", s.path("mirror"), "--images", "--registry", mirror.Registry(t, o)))
 	// Without --unpack a first boot takes ten minutes more in emulation.
 	s.pinned = []string{"--lock", s.path("cluster.lock.yaml"), "--from", s.path("mirror"), "--unpack"}
@@ -99,8 +109,7 @@ func (s *site) bake(t *testing.T, suite, format, out string, flags ...string) {
 	}
 	sizes := run(t, slices.Concat([]string{
 		recipe, "--arch", s.arch, "--suite", suite, "--debian", debian, "--formats", format, "--overlay", s.path("overlay"),
-		// Without the first, each look at the clock leaves the emulation.
-		"--cmdline", "tsc=reliable mitigations=off", out,
+		"--cmdline", emulationArgs, out,
 	}, s.pinned, flags)...)
 	t.Logf("%s of %s is made after %.0f s:\n%s", format, suite, time.Since(began).Seconds(), sizes)
 }

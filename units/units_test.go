@@ -56,6 +56,7 @@ func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
+		layout.UnitHost, layout.UnitPackages,
 	}
 	for _, n := range want {
 		if have[n] == "" {
@@ -108,6 +109,8 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitUpgrade, "ConditionPathExists=" + layout.Upgrade},
 		{layout.UnitRoutes, "ConditionPathExists=" + layout.Device},
 		{layout.UnitTPM, "ExecStart=" + p.Agent() + " tpm --for-agent " + layout.TPM},
+		{layout.UnitHost, "ExecStart=" + p.Agent() + " host --for-agent " + layout.HostRequests},
+		{layout.UnitPackages, "ExecStart=" + p.Agent() + " host --for-agent " + layout.PackageRequests},
 		{layout.UnitNotice, "cat " + layout.Notice},
 		{layout.UnitDrive, "ExecStart=" + p.Agent() + " drive"},
 		{layout.UnitDrive, "RuntimeDirectory=" + strings.TrimPrefix(layout.Drive, "/run/")},

@@ -28,10 +28,10 @@ func program() cli.Program {
 		Commands: slices.Concat(
 			cli.InSection("Inspect", statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand,
 				netCommand, tpmCommand, versionCommand, cli.CompletionCommand(cli.Command{Help: completionHelp}, program)),
-			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, bakeCommand),
+			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, openPortsCommand, bakeCommand),
 			cli.InSection("Recover", snapshotCommand, restoreCommand, recoverCommand, quorumCommand, supersedeCommand),
 			cli.InSection("Run by systemd units", agentCommand, announceCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
-				etcdDataCommand, endPodsCommand),
+				etcdDataCommand, endPodsCommand, hostCommand),
 		),
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},
 		Intro:     "bootstrap turns this server into a member of its Kubernetes cluster.\n\nUsage: bootstrap COMMAND [flags]\n\n",

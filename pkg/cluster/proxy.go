@@ -21,3 +21,14 @@ type Registry struct {
 	// Name is the registry's host, as it appears in image names.
 	Name string `yaml:"name" required:"true" example:"registry.example.net"`
 }
+
+// ProxyEnv returns the proxy's environment variables as KEY=value pairs.
+func (s Spec) ProxyEnv() (env []string) {
+	if s.Proxy.HTTP != "" {
+		env = append(env, "http_proxy="+s.Proxy.HTTP)
+	}
+	if s.Proxy.HTTPS != "" {
+		env = append(env, "https_proxy="+s.Proxy.HTTPS)
+	}
+	return env
+}

@@ -234,6 +234,14 @@ func localRows() []row {
 		{"etcd", "skipped", "not a control plane", given(own(func(s *member.Status) { s.Health.Etcd = nil }))},
 		{"etcd", "fail etcd", "no leader", given(own(func(s *member.Status) { s.Health.Etcd.Leader = false }))},
 		{"etcd", "fail etcd", "out of space", given(own(func(s *member.Status) { s.Health.Etcd.Full = true }))},
+		{"host-firewall", "skipped", "systemd", nil},
+		{"host-firewall", "ok", "neither", given(hostFirewall(HostFirewall{}))},
+		{"host-firewall", "ok", "ufw allows", given(hostFirewall(HostFirewall{Name: "ufw", Complete: true}))},
+		{"host-firewall", "fail host-firewall", "Run COMMAND, or set spec.host.openPorts", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}))},
+		{"host-firewall", "warn host-firewall", "Your own rules", given(hostFirewall(HostFirewall{Name: "firewalld"}))},
+		{"host-firewall", "warn host-firewall", "The agent adds them", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}), func(_ *testing.T, s *Server) {
+			s.Role, s.Cluster.Spec.Host.OpenPorts = member.NoRole, true
+		})},
 		{"api-server", "ok", "ready", nil},
 		{"api-server", "fail api-server", "is not running " + layout.Manifests + "/kube-apiserver.yaml is missing", given(apiServer(syscall.ECONNREFUSED))},
 		{"api-server", "fail api-server", "is not ready See crictl logs", given(apiServer(errBroken), file(layout.Manifests+"/kube-apiserver.yaml", ""))},
@@ -248,6 +256,13 @@ func localRows() []row {
 		{"snapshot", "warn snapshot-old", "bootstrap snapshot", given(own(func(s *member.Status) { s.Snapshots = member.SnapshotStatus{} }))},
 		{"snapshot", "warn snapshot-upload-failing", "failing on w1", given(worker(func(s *member.Status) { s.Snapshots.UploadFailingSince = s.Time }))},
 		{"snapshot", "warn snapshot-no-recipients", "age recipient", given(own(func(s *member.Status) { s.Snapshots.Newest.Recipients = 0 }))},
+	}
+}
+
+func hostFirewall(f HostFirewall) setup {
+	f.Command = "COMMAND"
+	return func(_ *testing.T, s *Server) {
+		s.HostFirewall = func(context.Context) (HostFirewall, error) { return f, nil }
 	}
 }
 

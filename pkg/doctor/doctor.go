@@ -40,6 +40,7 @@ type Server struct {
 	Hardware     device.Hardware
 	Synchronised func() (bool, error)
 	Images       func(ctx context.Context) (missing []string, err error)
+	HostFirewall func(ctx context.Context) (HostFirewall, error)
 	Agent        func(ctx context.Context) (Told, error)
 }
 
@@ -91,6 +92,7 @@ var checks = []check{
 	{"ports-out", never, Server.portsOut},
 	{"ports-in", never, Server.portsIn},
 	{"firewall", never, Server.firewall},
+	{"host-firewall", never, Server.hostFirewall},
 	{"endpoint", outside, Server.endpoint},
 	{"agent", never, Server.agent},
 	{"directory", often, Server.directory},

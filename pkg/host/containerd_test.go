@@ -26,7 +26,7 @@ func TestContainerdConfig(t *testing.T) {
 	for name, data := range configs(t) {
 		golden.Compare(t, "testdata/"+name, string(data))
 	}
-	golden.Compare(t, "testdata/sysctl.conf", string(sysctlConf(sysctls(true))))
+	golden.Compare(t, "testdata/sysctl.conf", string(sysctlConf(sysctls(true, "eth0.100", "uplink"))))
 }
 
 // containerd itself must read the file and keep what it says.

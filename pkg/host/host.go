@@ -61,6 +61,10 @@ type Host struct {
 	Formed func() bool
 	// MayLead says that this server is eligible for the control plane. nil: it is not.
 	MayLead func() bool
+	// DisableSwap turns swap off, now and for later boots. If nil, active swap is an error.
+	DisableSwap func(ctx context.Context) error
+	// InstallPackages runs the distribution's package manager. If nil, nothing is installed.
+	InstallPackages func(ctx context.Context, packages []string) error
 }
 
 func (h *Host) formed() bool { return h.Formed != nil && h.Formed() }
@@ -75,12 +79,20 @@ func (h *Host) anyVersion() bool { return h.formed() || len(h.Cluster.Programs) 
 func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) error {
 	var images []string
 	var now member.Preparation
+	progress := func(step string) {
+		now.Step = step
+		report(now)
+	}
+	// Steps that can refuse a server precede the downloads, so that it does not stand for election.
 	for _, s := range []struct {
 		name string
 		do   func(ctx context.Context) error
 	}{
 		{"space", func(context.Context) error { return h.checkSpace() }},
+		{"programs", func(ctx context.Context) error { return h.installPrograms(ctx, progress) }},
 		{"kernel and hardware", func(context.Context) error { return h.checkSystem() }},
+		{"swap", h.disableSwap},
+		{"kernel modules", func(ctx context.Context) error { return h.loadModules(ctx, progress) }},
 		{"artefacts", func(ctx context.Context) error {
 			return h.installArtefacts(ctx, func(f member.Fetching) {
 				now.Artefacts = f
@@ -88,8 +100,6 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 			})
 		}},
 		{"versions", h.checkArtefacts},
-		{"swap", func(context.Context) error { return h.checkSwap() }},
-		{"kernel modules", h.loadModules},
 		{"kernel settings", h.tuneKernel},
 		{"names", func(context.Context) error { return h.writeNames() }},
 		{"units", h.installUnits},
@@ -105,14 +115,12 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 		}},
 		{"images", func(ctx context.Context) error { return h.importMissing(ctx, images) }},
 	} {
-		now.Step = s.name
-		report(now)
+		progress(s.name)
 		if err := s.do(ctx); err != nil {
 			return fmt.Errorf("preparing this server (%s): %w", s.name, err)
 		}
 	}
-	now.Step = ""
-	report(now)
+	progress("")
 	return nil
 }
 

@@ -39,6 +39,7 @@ type machine struct {
 	imported  []string
 	ran       []string
 	versions  map[string]string // that programs say of themselves
+	minimal   bool              // the kernel package lacks br_netfilter
 	deaf      bool              // systemd-sysctl and systemd-modules-load change nothing
 }
 
@@ -69,11 +70,15 @@ func (m *machine) Restart(ctx context.Context, unit string) error {
 		}
 		for line := range strings.Lines(string(conf)) {
 			if key, value, ok := strings.Cut(strings.TrimPrefix(strings.TrimSpace(line), "-"), " = "); ok && !strings.HasPrefix(line, "#") {
-				m.lay("/proc/sys/"+strings.ReplaceAll(key, ".", "/"), value+"\n")
+				m.lay("/proc/sys/"+swapSeparators.Replace(key), value+"\n")
 			}
 		}
 	case unit == unitModules:
 		m.lay("/proc/filesystems", "nodev\toverlay\n")
+		m.lay("/sys/module/vxlan/refcnt", "")
+		if !m.minimal {
+			m.lay("/sys/module/br_netfilter/refcnt", "")
+		}
 	case unit == layout.UnitContainerd:
 		return m.listen()
 	}
@@ -184,7 +189,7 @@ func TestPrepare(t *testing.T) {
 	if err := h.Prepare(t.Context(), func(p member.Preparation) { steps = append(steps, p.Step) }); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"space", "kernel and hardware", "artefacts", "versions", "swap", "kernel modules", "kernel settings", "names", "units", "containerd", "images", ""}
+	want := []string{"space", "programs", "kernel and hardware", "swap", "kernel modules", "artefacts", "versions", "kernel settings", "names", "units", "containerd", "images", ""}
 	if diff := cmp.Diff(want, steps); diff != "" {
 		t.Error(diff)
 	}
@@ -281,7 +286,7 @@ func TestPrepareSaysWhy(t *testing.T) {
 			},
 			[]string{"984 MiB of memory, but a control plane requires 1700", "spec.servers.eligible"},
 		},
-		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"does not support the overlay file system", "CONFIG_OVERLAY_FS"}},
+		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"overlay (containerd stores images in it)", "CONFIG_OVERLAY_FS"}},
 		"no forwarding": {
 			func(h *Host, m *machine) {
 				m.deaf = true

@@ -3,21 +3,20 @@ package host
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/mustermetal/muster/pkg/internal/hostos"
 )
 
 const (
-	sysctlFile  = "/etc/sysctl.d/90-muster.conf"
-	modulesFile = "/etc/modules-load.d/90-muster.conf"
-
-	unitSysctl  = "systemd-sysctl.service"
-	unitModules = "systemd-modules-load.service"
+	sysctlFile = "/etc/sysctl.d/90-muster.conf"
+	unitSysctl = "systemd-sysctl.service"
 )
 
 // sysctl is one kernel setting.
@@ -27,7 +26,9 @@ type sysctl struct {
 	needed     bool // without it kubeadm or the network fails; else a note suffices
 }
 
-func sysctls(ipv6 bool) []sysctl {
+// sysctls returns the settings in the order in which they must be applied. uplinks are the
+// interfaces on which the kernel handles router advertisements.
+func sysctls(ipv6 bool, uplinks ...string) []sysctl {
 	s := []sysctl{
 		{"net.ipv4.ip_forward", "1", "needed to route pod traffic; checked by kubeadm preflight", true},
 		{"net.ipv4.conf.all.rp_filter", "2", "replies from an Elastic IP may leave through a different interface than the request", false},
@@ -36,17 +37,62 @@ func sysctls(ipv6 bool) []sysctl {
 		{"fs.inotify.max_user_instances", "8192", "the kubelet, containerd and pods watch files; the default of 128 is too low", false},
 		{"fs.inotify.max_user_watches", "524288", "the kubelet, containerd and pods watch many files", false},
 	}
-	if ipv6 {
-		s = append(s,
-			sysctl{"net.ipv6.conf.all.forwarding", "1", "pods have IPv6 addresses", true},
-			sysctl{"net.ipv6.conf.default.forwarding", "1", "checked by kubeadm preflight", true},
-			// A forwarding server ignores router advertisements otherwise, and loses
-			// its default route when that came by one.
-			sysctl{"net.ipv6.conf.all.accept_ra", "2", "keeps a default route learned from router advertisements", false},
-			sysctl{"net.ipv6.conf.default.accept_ra", "2", "keeps a default route learned from router advertisements", false},
-		)
+	if !ipv6 {
+		return s
 	}
-	return s
+	// Enabling forwarding deletes the advertised default routes of every interface whose own
+	// accept_ra is not 2. The values for "all" and "default" do not reach existing interfaces.
+	for _, link := range uplinks {
+		s = append(s, sysctl{linkKey(link, "accept_ra"), "2", "keeps a default route learned from router advertisements", false})
+	}
+	return append(s,
+		sysctl{"net.ipv6.conf.all.forwarding", "1", "pods have IPv6 addresses", true},
+		sysctl{"net.ipv6.conf.default.forwarding", "1", "checked by kubeadm preflight", true},
+	)
+}
+
+func (h *Host) sysctls() []sysctl {
+	if !slices.ContainsFunc(h.Cluster.Spec.Kubernetes.PodSubnets, isIPv6) {
+		return sysctls(false)
+	}
+	return sysctls(true, h.advertisedLinks()...)
+}
+
+// swapSeparators converts between a sysctl key and its path. A dot in an interface name, as in
+// eth0.100, is a slash in the key.
+var swapSeparators = strings.NewReplacer(".", "/", "/", ".")
+
+func linkKey(link, setting string) string {
+	return "net.ipv6.conf." + swapSeparators.Replace(link) + "." + setting
+}
+
+var listedLink = regexp.MustCompile(`(?m)^-net\.ipv6\.conf\.([^.]+)\.accept_ra = 2$`)
+
+// advertisedLinks returns the interfaces on which the kernel accepts router advertisements, or
+// did until muster enabled forwarding. NetworkManager and systemd-networkd handle advertisements
+// in user space and set accept_ra to 0, which must stay.
+func (h *Host) advertisedLinks() (links []string) {
+	var listed []string // a listed interface may not exist yet in this boot
+	for _, m := range listedLink.FindAllStringSubmatch(hostos.Read(h.Root, sysctlFile), -1) {
+		listed = append(listed, swapSeparators.Replace(m[1]))
+	}
+	candidates := slices.Clone(listed)
+	for _, dir := range hostos.Glob(h.Root, "/proc/sys/net/ipv6/conf/*") {
+		candidates = append(candidates, filepath.Base(dir))
+	}
+	slices.Sort(candidates)
+	for _, link := range slices.Compact(candidates) {
+		if link == "all" || link == "default" || link == "lo" || hostos.IsPodInterface(link) {
+			continue
+		}
+		// Earlier releases listed "all", and enabled forwarding without protecting any interface.
+		known := slices.Contains(listed, link) || slices.Contains(listed, "all")
+		accept := h.sysctl(linkKey(link, "accept_ra"))
+		if accept == "2" || accept == "1" && h.sysctl(linkKey(link, "forwarding")) == "0" || accept != "0" && known {
+			links = append(links, link)
+		}
+	}
+	return links
 }
 
 // sysctlConf is the file for systemd-sysctl. The minus lets the others be set
@@ -64,7 +110,7 @@ func sysctlConf(settings []sysctl) []byte {
 // checks. The agent itself sees /proc/sys read-only by its unit; where it does
 // not, it writes what systemd did not.
 func (h *Host) tuneKernel(ctx context.Context) error {
-	settings := sysctls(slices.ContainsFunc(h.Cluster.Spec.Kubernetes.PodSubnets, isIPv6))
+	settings := h.sysctls()
 	if _, err := h.put(sysctlFile, sysctlConf(settings)); err != nil {
 		return err
 	}
@@ -108,61 +154,7 @@ func (h *Host) sysctl(key string) string {
 }
 
 func (h *Host) sysctlPath(key string) string {
-	return h.path(filepath.Join("/proc/sys", strings.ReplaceAll(key, ".", "/")))
-}
-
-// loadModules makes sure of the two modules that nothing loads by itself. A
-// kernel that has them built in, or a container, has no modprobe and needs none.
-func (h *Host) loadModules(ctx context.Context) error {
-	if _, err := h.put(modulesFile, []byte("# Written by muster.\noverlay\nbr_netfilter\n")); err != nil {
-		return err
-	}
-	if h.hasOverlay() && h.hasBridgeFilter() {
-		return nil
-	}
-	if err := h.Units.Restart(ctx, unitModules); err != nil {
-		h.Log.Warn("systemd did not load all kernel modules", "unit", unitModules, "error", err)
-	}
-	if !h.hasOverlay() {
-		return fmt.Errorf("the kernel does not support the overlay file system (/proc/filesystems), which containerd needs for images, and the overlay module could not be loaded; use a kernel with CONFIG_OVERLAY_FS")
-	}
-	if !h.hasBridgeFilter() {
-		h.Log.Warn("the br_netfilter kernel module is missing; bridge-based CNI plugins such as flannel require it", "module", "br_netfilter")
-	}
-	return nil
-}
-
-func (h *Host) hasOverlay() bool {
-	data, err := os.ReadFile(h.path("/proc/filesystems"))
-	return err == nil && slices.Contains(strings.Fields(string(data)), "overlay")
-}
-
-func (h *Host) hasBridgeFilter() bool {
-	return h.exists("/proc/sys/net/bridge/bridge-nf-call-iptables") || h.exists("/sys/module/br_netfilter")
-}
-
-// checkSwap refuses swap that the kubelet will not start with.
-func (h *Host) checkSwap() error {
-	if allowed, ok := h.Cluster.Spec.Kubernetes.Kubelet["failSwapOn"].(bool); ok && !allowed {
-		return nil
-	}
-	data, err := os.ReadFile(h.path("/proc/swaps"))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // a kernel without CONFIG_SWAP
-	}
-	if err != nil {
-		return fmt.Errorf("checking for swap: %w", err)
-	}
-	var on []string
-	for i, line := range strings.Split(strings.TrimSpace(string(data)), "\n") {
-		if f := strings.Fields(line); i > 0 && len(f) > 0 {
-			on = append(on, f[0])
-		}
-	}
-	if len(on) == 0 {
-		return nil
-	}
-	return fmt.Errorf("swap is enabled (%s), which prevents the kubelet from starting: run swapoff -a and remove it from /etc/fstab (for a swap partition, also run systemctl mask NAME.swap), or set spec.kubernetes.kubelet.failSwapOn: false", strings.Join(on, ", "))
+	return h.path(filepath.Join("/proc/sys", swapSeparators.Replace(key)))
 }
 
 func (h *Host) exists(path string) bool {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -35,11 +34,21 @@ func (h *Host) Look() (all []member.Check) {
 		}
 		return fmt.Errorf(format, args...)
 	}
-	const loads = "module %s is not loaded: run modprobe %[1]s (the agent also loads it at startup)"
-	add("module-overlay", member.CheckWarn, unless(h.hasOverlay(), loads, "overlay"), "loaded")
-	add("module-br-netfilter", member.CheckWarn, unless(h.hasBridgeFilter(), loads, "br_netfilter"), "loaded")
+	// A module is only a warning, because the agent may not have loaded it yet.
+	var others []module
+	for _, m := range h.missingModules() {
+		if check := map[string]string{"overlay": "module-overlay", "br_netfilter": "module-br-netfilter"}[m.name]; check != "" {
+			failed[check] = h.modulesError([]module{m})
+		} else {
+			others = append(others, m)
+		}
+	}
+	add("module-overlay", member.CheckWarn, failed["module-overlay"], "loaded")
+	add("module-br-netfilter", member.CheckWarn, failed["module-br-netfilter"], "loaded")
+	add("modules", member.CheckWarn, h.modulesError(others), "all other required modules are loaded")
+	add("host-ports", member.CheckWarn, h.checkHostPorts(), "pods can use hostPort, or muster does not install the pod network")
 	var differ []string
-	for _, s := range sysctls(slices.ContainsFunc(h.Cluster.Spec.Kubernetes.PodSubnets, isIPv6)) {
+	for _, s := range h.sysctls() {
 		if !h.isSet(s) {
 			differ = append(differ, s.key+"="+s.value)
 		}

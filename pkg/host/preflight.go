@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/hostos"
 )
 
 // systemFacts are the properties of a server that kubeadm, kubelet and kube-proxy check
@@ -18,7 +19,8 @@ type systemFacts struct {
 	cgroupV1     bool     // else version 2
 	controllers  []string // of version 2
 	programs     []string // that are missing
-	controlPlane bool     // it may become one
+	distribution hostos.Distribution
+	controlPlane bool // it may become one
 	cpus         int
 	memory       uint64 // MiB
 }
@@ -48,11 +50,7 @@ func (h *Host) systemFacts() systemFacts {
 	} else {
 		g.cgroupV1 = h.exists(groups + "/memory")
 	}
-	for _, name := range []string{"cp", "losetup", "mount"} {
-		if !slices.ContainsFunc([]string{"/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"}, func(dir string) bool { return h.exists(dir + "/" + name) }) {
-			g.programs = append(g.programs, name)
-		}
-	}
+	g.programs, g.distribution = h.missingPrograms(), hostos.ReadDistribution(h.Root)
 	if data, err := os.ReadFile(h.path("/proc/meminfo")); err == nil {
 		var kib uint64
 		if _, err := fmt.Sscanf(string(data), "MemTotal: %d kB", &kib); err == nil {
@@ -71,9 +69,7 @@ func preflightErrors(k cluster.Kubernetes, g systemFacts) error {
 
 // preflight tells each reason with the name of its check.
 func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, err error)) {
-	ignored := func(check string) bool {
-		return slices.ContainsFunc(k.IgnorePreflightErrors, func(s string) bool { return strings.EqualFold(s, check) || strings.EqualFold(s, "all") })
-	}
+	ignored := func(check string) bool { return isIgnored(k, check) }
 	refuse := func(check, format string, args ...any) { failed(check, fmt.Errorf(format, args...)) }
 	if allowed, said := k.Kubelet["failCgroupV1"].(bool); g.cgroupV1 && !older(k.Version, 1, 35) && (!said || allowed || !ignored(systemVerification)) {
 		refuse("cgroup", "the kernel is using cgroup v1, which Kubernetes 1.35 and later rejects: boot with systemd.unified_cgroup_hierarchy=1, or set both spec.kubernetes.kubelet.failCgroupV1: false and spec.kubernetes.ignorePreflightErrors: [SystemVerification]")
@@ -89,9 +85,7 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 		refuse("kernel", "the kernel is %s, but kube-proxy requires 5.13 or later in nftables mode: upgrade the kernel, or set spec.kubernetes.kubeProxy.mode: iptables", g.release)
 	}
 	for _, name := range g.programs {
-		if !ignored("FileExisting-" + name) {
-			refuse("programs", "%s not found, but kubeadm requires it: install it", name)
-		}
+		refuse("programs", "%s not found, but kubeadm requires it: %s", name, installAdvice(g.distribution, g.distribution.ProgramPackage(name), "install it"))
 	}
 	if g.controlPlane && g.cpus < minControlPlaneCPU && !ignored("NumCPU") {
 		refuse("processors", "this server has %d CPU, but a control plane requires %d: use a larger server, or exclude this one from spec.servers.eligible", g.cpus, minControlPlaneCPU)
@@ -99,6 +93,11 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 	if g.controlPlane && g.memory > 0 && g.memory < minControlPlaneMiB && !ignored("Mem") {
 		refuse("memory", "this server has %d MiB of memory, but a control plane requires %d: use a larger server, or exclude this one from spec.servers.eligible", g.memory, minControlPlaneMiB)
 	}
+}
+
+// isIgnored reports whether kubeadm is told to ignore a preflight check.
+func isIgnored(k cluster.Kubernetes, check string) bool {
+	return slices.ContainsFunc(k.IgnorePreflightErrors, func(s string) bool { return strings.EqualFold(s, check) || strings.EqualFold(s, "all") })
 }
 
 // proxyMode is that of kube-proxy, "" where kubeadm does not install one.

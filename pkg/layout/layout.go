@@ -42,6 +42,11 @@ const (
 	// Agents are programs of the agent, by sha256 too: what is pinned and what runs.
 	Agents = Artifacts + "/agents"
 
+	// HostRequests and PackageRequests hold the agent's request to muster-host.service and
+	// muster-packages.service, and the reply.
+	HostRequests    = Run + "/host"
+	PackageRequests = Run + "/packages"
+
 	Run            = "/run/muster"                    // 0700
 	Socket         = "/run/muster/agent.sock"         // status and the operator's acts
 	Drive          = "/run/muster/drive"              // documents of a labelled disk
@@ -98,6 +103,8 @@ const (
 	UnitUpgrade        = "muster-upgrade.service"
 	UnitDrive          = "muster-drive.service"
 	UnitTPM            = "muster-tpm.service"
+	UnitHost           = "muster-host.service"
+	UnitPackages       = "muster-packages.service"
 	UnitNotice         = "muster-notice.service"
 	UnitReboot         = "muster-reboot.service"
 	UnitTestRestore    = "muster-test-restore.service"

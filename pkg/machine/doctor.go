@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"regexp"
 	"slices"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/mustermetal/muster/pkg/doctor"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/hostos"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/limit"
@@ -81,10 +83,21 @@ func (*ownDoctor) Unreached(ctx context.Context, at netip.Addr, ports []uint16) 
 }
 
 func (d *ownDoctor) Notice(ctx context.Context, line string) error {
-	if err := durable.WriteFile(layout.Notice, []byte(line+"\n"), 0o600); err != nil {
+	if err := durable.WriteFile(layout.Notice, []byte(withFullPath(line, "/", ownPrefix())+"\n"), 0o600); err != nil {
 		return err
 	}
 	return runUnit(ctx, d.units, layout.UnitNotice)
+}
+
+// agentCommand matches the program's name in advice such as "Run bootstrap status".
+var agentCommand = regexp.MustCompile(`\b([Rr]un|[Ss]ee|with) bootstrap `)
+
+// withFullPath spells out the agent's path if sudo does not find it, as on the RHEL family.
+func withFullPath(line, root string, prefix layout.Prefix) string {
+	if hostos.SudoFinds(root, prefix.Bin()) {
+		return line
+	}
+	return agentCommand.ReplaceAllString(line, "$1 "+prefix.Agent()+" ")
 }
 
 func (d *ownDoctor) Support(ctx context.Context) ([]byte, error) {
@@ -149,6 +162,9 @@ func Examine(ctx context.Context, c cluster.Cluster, ask func(context.Context, [
 	h.MayLead = func() bool { is, _ := plan.Eligible(c.Spec.Servers.Eligible, p.Device); return is }
 	s.Hardware, _ = readHardware() // the check of the hardware ID says what is missing
 	s.Synchronised, s.Images = clock{}.Synchronised, h.MissingImages
+	if units != nil {
+		s.HostFirewall = h.examineFirewalls
+	}
 	s.Agent = func(ctx context.Context) (doctor.Told, error) {
 		return ask(ctx, doctor.Ports(c.Spec.Ports, p.Role == member.ControlPlane))
 	}

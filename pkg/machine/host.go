@@ -4,39 +4,60 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/artifact"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/hostos"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/hostsetup"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/systemd"
 )
 
-// preparation is the host's preparation and what networkd needs beside it.
+// preparation prepares the host, including its firewall and its network manager.
 type preparation struct {
 	*host.Host
 	units interface {
 		Active(ctx context.Context, unit string) (bool, error)
 	}
-	log  *slog.Logger
-	root string // "/"; another directory in tests
+	setup func(context.Context, hostsetup.Request) error // runs muster-host.service
+	log   *slog.Logger
+	root  string // "/"; another directory in tests
 }
 
 func newHost(c cluster.Cluster, units *systemd.Manager, store *artifact.Store, log *slog.Logger) preparation {
+	setup := unitClient(units, layout.UnitHost, layout.HostRequests, 10*time.Second)
+	packages := unitClient(units, layout.UnitPackages, layout.PackageRequests, time.Minute)
 	return preparation{Host: &host.Host{
 		Cluster: c, Arch: runtime.GOARCH, Prefix: ownPrefix(), Units: units, Artifacts: store, Write: durable.WriteFile, Run: host.Run, Free: host.Free, Log: log, Root: "/",
-		Formed:  func() bool { return isNode(layout.Journal) },
-		MayLead: func() bool { return isEligible(c.Spec.Servers.Eligible, layout.Device) },
-	}, units: units, log: log, root: "/"}
+		Formed:      func() bool { return isNode(layout.Journal) },
+		MayLead:     func() bool { return isEligible(c.Spec.Servers.Eligible, layout.Device) },
+		DisableSwap: func(ctx context.Context) error { return setup.Do(ctx, hostsetup.Request{DisableSwap: true}) },
+		InstallPackages: func(ctx context.Context, names []string) error {
+			return packages.Do(ctx, hostsetup.Request{Packages: names, ProxyEnv: c.Spec.ProxyEnv()})
+		},
+	}, units: units, setup: setup.Do, log: log, root: "/"}
+}
+
+func unitClient(units *systemd.Manager, unit, dir string, pause time.Duration) *hostsetup.Client {
+	return &hostsetup.Client{Dir: dir, Pause: pause, Start: func(ctx context.Context) error { return runUnit(ctx, units, unit) }}
+}
+
+// ServeHostRequest carries out the agent's request in dir. It runs in muster-host.service and
+// muster-packages.service.
+func ServeHostRequest(ctx context.Context, dir string, log io.Writer) error {
+	return hostsetup.NewServer(log).Serve(ctx, dir)
 }
 
 // isNode says whether kubeadm made a node here, by the journal of this server.
@@ -55,14 +76,33 @@ func isEligible(e cluster.Eligible, stored string) bool {
 	return err == nil && eligible
 }
 
-// Prepare keeps networkd from deleting our routes, where it runs, then prepares
-// the rest.
+// Prepare starts with the host firewall, because the roll call cannot finish while that blocks it.
 func (p preparation) Prepare(ctx context.Context, report func(member.Preparation)) error {
+	report(member.Preparation{Step: "host firewall"})
+	if err := p.openPorts(ctx); err != nil {
+		if !p.Formed() {
+			return fmt.Errorf("preparing this server (host firewall): %w", err)
+		}
+		p.log.Warn("the host firewall may block cluster traffic", "error", err)
+	}
 	report(member.Preparation{Step: "networkd"})
 	if err := p.keepRoutes(ctx); err != nil {
 		return err
 	}
+	if err := p.configureNetworkManager(ctx); err != nil { // most pod networks work regardless
+		p.log.Warn("cannot configure NetworkManager to ignore pod interfaces (see journalctl -u muster-host)", "error", err)
+	}
 	return p.Host.Prepare(ctx, report)
+}
+
+func (p preparation) configureNetworkManager(ctx context.Context) error {
+	if !hostos.HasProgram(p.root, "NetworkManager") || hostsetup.NetworkManagerConfigured(p.root) {
+		return nil
+	}
+	if active, err := p.units.Active(ctx, "NetworkManager.service"); err != nil || !active {
+		return err
+	}
+	return p.setup(ctx, hostsetup.Request{NetworkManager: true})
 }
 
 // keepRoutes writes networkd's drop-in. It counts from networkd's next start, and

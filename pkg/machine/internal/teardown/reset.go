@@ -15,8 +15,10 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/host"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/hostfirewall"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/revocation"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -54,6 +56,7 @@ type Remains struct {
 	nonEmpty         []string // directories to empty: they may be mount points
 	files            []string // files and directories to remove
 	hasElectionState bool
+	hostRules        []hostfirewall.Command // remove muster's rules from ufw and firewalld
 }
 
 // The units in the order in which a reset stops them. The kubelet keeps running until kubeadm
@@ -71,6 +74,7 @@ var (
 		layout.Journal, layout.Buried, layout.PKI, layout.Directory, layout.Device, layout.Upgrade, layout.Spec, layout.Versions, layout.KubernetesUpgrade,
 		layout.Turn, layout.SnapshotWork, layout.Members, layout.RestoreVote, layout.RestoreWork,
 		layout.GoStands, layout.DirectoryPlan, layout.AnnouncePlan, layout.ServicesWork, layout.InitConfig, layout.JoinConfig, layout.DiscoveryFile,
+		layout.HostRequests, layout.PackageRequests,
 	}
 )
 
@@ -120,7 +124,8 @@ func (r Reset) findNode(ctx context.Context) (Remains, error) {
 		}
 	}
 	out.hasElectionState = r.exists(layout.Elect)
-	return out, nil
+	out.hostRules, err = hostfirewall.Removal(ctx, r.Root, r.Units)
+	return out, err
 }
 
 // pathsToRemove returns the files and directories to remove. The markers that this server created
@@ -145,7 +150,15 @@ func (r Reset) exists(path string) bool {
 
 // Lines describes what Remove would do, one action per line.
 func (r Remains) Lines() []string {
-	return slices.Concat(r.unitLines(), r.Network.withdrawLines(), r.nodeLines(), r.Network.clearLines(), r.diskLines())
+	return slices.Concat(r.unitLines(), r.Network.withdrawLines(), r.nodeLines(), r.Network.clearLines(), r.hostFirewallLines(), r.diskLines())
+}
+
+func (r Remains) hostFirewallLines() []string {
+	var out []string
+	for _, c := range r.hostRules {
+		out = append(out, "run "+c.String())
+	}
+	return out
 }
 
 func (r Remains) unitLines() []string {
@@ -195,6 +208,9 @@ func (r Remains) Remove(ctx context.Context) error {
 	}
 	if err := r.Network.clear(ctx); err != nil {
 		return err
+	}
+	if err := hostfirewall.Apply(ctx, r.reset.Root, r.hostRules, host.Run); err != nil {
+		return fmt.Errorf("removing muster's rules from the host firewall: %w", err)
 	}
 	return ClearDisk(ctx, r.reset)
 }

@@ -50,7 +50,7 @@ func TestLeaderDies(t *testing.T) {
 					inWorld(t, 3, 2, func(t *testing.T, w *world) { // q = 4: the others suffice
 						cp1 := w.named("cp1")
 						if stage.hold == "prepare" {
-							cp1.prepareFails = 1 << 30
+							cp1.prepareHangs = true
 						}
 						if stage.hold == "init" {
 							cp1.initBlocks = make(chan struct{})
@@ -71,7 +71,7 @@ func TestLeaderDies(t *testing.T) {
 							return
 						}
 						w.powerOff("cp1")
-						cp1.prepareFails, cp1.initBlocks = 0, nil
+						cp1.prepareHangs, cp1.initBlocks = false, nil
 						leads := stage.gone
 						if back {
 							leads = stage.back

@@ -118,23 +118,27 @@ type testServer struct {
 	initBlocks chan struct{}
 	// These many attempts fail before one goes well.
 	settleFails, connectFails, prepareFails int
-	resumed                                 int // times
-	installFails                            int
-	saveFails, directoryFails               bool
-	notReady                                bool
-	nodeDeleted                             bool         // from Kubernetes
-	etcdFull                                bool         // it takes no writes
-	returned                                []string     // what its node was made again as
-	marks                                   []plan.Marks // that its node was given
-	firewall                                member.FirewallStatus
-	guarded                                 plan.Firewall     // as Firewall was told
-	filter                                  string            // the sentence about the reverse path filter
-	directoryPeers                          []netip.Addr      // as Directory.Start was last told
-	generation                              uint64            // that Directory.Start was last told
-	pods                                    map[string]string // static ones, by manifest
-	speaking                                speaking
-	strays                                  []plan.Stray
-	balancers                               balancers
+
+	prepareHangs bool
+	prepareError error // returned by every attempt
+
+	resumed                   int // times
+	installFails              int
+	saveFails, directoryFails bool
+	notReady                  bool
+	nodeDeleted               bool         // from Kubernetes
+	etcdFull                  bool         // it takes no writes
+	returned                  []string     // what its node was made again as
+	marks                     []plan.Marks // that its node was given
+	firewall                  member.FirewallStatus
+	guarded                   plan.Firewall     // as Firewall was told
+	filter                    string            // the sentence about the reverse path filter
+	directoryPeers            []netip.Addr      // as Directory.Start was last told
+	generation                uint64            // that Directory.Start was last told
+	pods                      map[string]string // static ones, by manifest
+	speaking                  speaking
+	strays                    []plan.Stray
+	balancers                 balancers
 }
 
 func newWorld(t *testing.T, controlPlanes, workers int) *world {
@@ -218,6 +222,12 @@ func (s *testServer) Device(context.Context, func(error)) (device.Device, error)
 }
 func (s *testServer) Prepare(ctx context.Context, report func(member.Preparation)) error {
 	report(member.Preparation{Step: "containerd"})
+	if s.prepareHangs {
+		return session.Sleep(ctx, 24*time.Hour)
+	}
+	if s.prepareError != nil {
+		return s.prepareError
+	}
 	if s.prepareFails > 0 {
 		s.prepareFails--
 		return errors.New("swap is on")

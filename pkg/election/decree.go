@@ -130,6 +130,9 @@ func (c Core) Explain() string {
 		return c.explainLeader(d)
 	}
 	if d.Votes < d.Quorum {
+		if c.fit.Blocked != "" {
+			return "no leader yet: " + c.fit.Blocked + "; " + c.describeVotes(d)
+		}
 		return "no leader yet: " + c.describeVotes(d)
 	}
 	here := fmt.Sprintf("the %d required votes are present", d.Quorum)

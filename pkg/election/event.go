@@ -35,6 +35,7 @@ type Fitness struct {
 	LeaderFit bool     // identity, addresses and the pre-made CAs are there
 	GoFit     bool     // also artefacts, disk and clock
 	Reasons   []string // why not, for a person
+	Blocked   string   // why other servers cannot connect to this one, if that is known
 }
 
 // Candidate is the LEADER value that this server would propose for itself.

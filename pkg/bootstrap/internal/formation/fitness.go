@@ -2,6 +2,7 @@ package formation
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -67,6 +68,12 @@ func (f *FitnessWatcher) check(ctx context.Context) election.Fitness {
 		reason := "host preparation has not finished"
 		if why := f.Preparation.LastError.Load(); why != nil {
 			reason += ": " + (*why).Error()
+			// Elected, this server would hold up all others until it abdicates.
+			fit.LeaderFit = false
+			var blocked interface{ BlocksPeers() string }
+			if errors.As(*why, &blocked) {
+				fit.Blocked = blocked.BlocksPeers()
+			}
 		}
 		fit.Reasons = append(fit.Reasons, reason)
 	}

@@ -197,6 +197,10 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 		return err
 	}
 	result, err := m.wait(ctx, c, unit, bus.StopUnitContext)
+	var refused godbus.Error
+	if errors.As(err, &refused) && refused.Name == "org.freedesktop.systemd1.NoSuchUnit" {
+		return nil // host preparation stopped before it installed the unit
+	}
 	if err != nil {
 		return fmt.Errorf("stopping %s: %w", unit, err)
 	}

@@ -56,6 +56,7 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		d.value(root, "", "", reflect.ValueOf(&c).Elem())
 		c = withDefaults(c)
 		v := validator{report: d.report, Cluster: c, formed: beside.Formed || c.Spec.Join.CA != "", unlocked: beside.noLock}
+		v.stored = server || beside.noLock && beside.Read == nil
 		if beside.Lock != nil {
 			v.apply(beside.Lock)
 		}

@@ -18,6 +18,7 @@ type validator struct {
 	report
 	Cluster
 	formed   bool // it is for a cluster that has formed
+	stored   bool // an agent is reading what was already accepted from an operator
 	unlocked bool // what servers install is not asked for
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
+	_ "time/tzdata" // servers may have no time zone database, or one without the older names
 )
 
 // Window is a weekly recurring maintenance window.
@@ -51,7 +52,7 @@ func (u Upkeep) Opens(now time.Time) (open bool, next time.Time, err error) {
 func (w Window) next(now time.Time) (time.Time, error) {
 	zone, err := time.LoadLocation(cmp.Or(w.Zone, "UTC"))
 	if err != nil {
-		return time.Time{}, fmt.Errorf("unknown time zone %q: install tzdata, or use UTC", w.Zone)
+		return time.Time{}, fmt.Errorf("unknown time zone %q: upgrades and reboots are on hold; use a tz database name such as Europe/Berlin", w.Zone)
 	}
 	from, err := time.Parse(timeOfDay, w.From)
 	if err != nil {
@@ -111,7 +112,13 @@ func (v *validator) windows() {
 			}
 		}
 		if _, err := time.LoadLocation(w.Zone); err != nil || w.Zone == "Local" {
-			v.errorf(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(w.Zone))
+			// The operator's machine may know zones that a server does not. There, an unknown zone
+			// must hold up only the window.
+			report := v.errorf
+			if v.stored && err != nil {
+				report = v.warnf
+			}
+			report(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(w.Zone))
 		}
 	}
 }

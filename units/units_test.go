@@ -109,6 +109,7 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitUpgrade, "ConditionPathExists=" + layout.Upgrade},
 		{layout.UnitRoutes, "ConditionPathExists=" + layout.Device},
 		{layout.UnitTPM, "ExecStart=" + p.Agent() + " tpm --for-agent " + layout.TPM},
+		{layout.UnitTPM, "\nCapabilityBoundingSet=CAP_DAC_OVERRIDE\nDevicePolicy=closed\n"}, // the device may belong to tss
 		{layout.UnitHost, "ExecStart=" + p.Agent() + " host --for-agent " + layout.HostRequests},
 		{layout.UnitPackages, "ExecStart=" + p.Agent() + " host --for-agent " + layout.PackageRequests},
 		{layout.UnitNotice, "cat " + layout.Notice},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,29 +25,34 @@ var debianPackages = []string{
 	"iptables", "nftables", "conntrack", "ebtables", "ipset", "socat",
 }
 
-// debianFiles are laid over the packages' own.
-var debianFiles = map[string]string{
-	// There is no other locale, and cloud-init would report one it cannot make.
+// localeFiles select the only installed locale. cloud-init would otherwise fail to generate another.
+var localeFiles = map[string]string{
 	"etc/default/locale":                  "LANG=C.UTF-8\n",
 	"etc/cloud/cloud.cfg.d/90-locale.cfg": "locale: C.UTF-8\n",
-	"etc/crictl.yaml":                     "runtime-endpoint: unix:///run/containerd/containerd.sock\n",
 }
 
-// debian makes debian-KEY/root with mmdebstrap, which verifies every package by
-// the archive's keyring, and takes its identity away.
+// debian builds debian-KEY/root, the base of the test servers.
 func (b *builder) debian(ctx context.Context) (string, error) {
-	k := key("2", debianSuite, b.arch, strings.Join(debianPackages, ","), fmt.Sprint(debianFiles))
-	return b.cache.product(ctx, "debian", k, func(ctx context.Context, dir string) error {
+	files := map[string]string{"etc/crictl.yaml": "runtime-endpoint: unix:///run/containerd/containerd.sock\n"}
+	maps.Copy(files, localeFiles)
+	return b.installDebian(ctx, "debian", debianPackages, files)
+}
+
+// installDebian builds NAME-KEY/root with mmdebstrap, which verifies every package against the
+// archive's keyring. It then adds the files, and removes the machine's identity.
+func (b *builder) installDebian(ctx context.Context, name string, packages []string, files map[string]string) (string, error) {
+	k := key("2", debianSuite, b.arch, strings.Join(packages, ","), fmt.Sprint(files))
+	return b.cache.product(ctx, name, k, func(ctx context.Context, dir string) error {
 		return step(ctx, b.cache.log, "installing Debian "+debianSuite+" (about 1 minute)", func(ctx context.Context) error {
 			root := filepath.Join(dir, "root")
 			cmd := exec.CommandContext(ctx, "mmdebstrap", "--mode=root", "--variant=minbase", "--format=directory",
-				"--architectures="+b.arch, "--include="+strings.Join(debianPackages, ","), debianSuite, root)
+				"--architectures="+b.arch, "--include="+strings.Join(packages, ","), debianSuite, root)
 			cmd.Env = withEnv("LC_ALL=C.UTF-8")
-			if err := b.cache.runCommand("debian", cmd); err != nil {
+			if err := b.cache.runCommand(name, cmd); err != nil {
 				return err
 			}
-			for name, content := range debianFiles {
-				path := filepath.Join(root, name)
+			for file, content := range files {
+				path := filepath.Join(root, file)
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					return err
 				}

@@ -40,6 +40,7 @@ nft                       nftables               counts and drops packets on the
 ip                        iproute2               connects the test servers through network namespaces
 bird                      bird2                  runs the top-of-rack routers
 systemd-nspawn            systemd-container      runs the test servers
+ssh                       openssh-client         logs in to the test servers
 mkfs.ext4                 e2fsprogs              formats the test server disks
 swtpm                     swtpm                  emulates TPMs for the test servers
 mount                     mount                  mounts the test server disks

@@ -103,6 +103,9 @@ func (s *Server) cloudInitSeed(userData []byte) map[string][]byte {
 		// Addresses and routes are there before PID 1 is.
 		"/etc/cloud/cloud.cfg.d/98-rig-network.cfg": []byte("network: {config: disabled}\n"),
 	}
+	if s.KernelArgument != "" {
+		return files
+	}
 	told := s.told(userData)
 	switch s.Platform {
 	case metadata.Packet, metadata.EC2:

@@ -38,6 +38,8 @@ type Server struct {
 	// Platform is the form in which the server is told what it is (package metadata);
 	// empty: Packet's from the service, and a seed for cloud-init.
 	Platform string
+	// KernelArgument is as in ServerOptions.
+	KernelArgument string
 
 	rig *Rig
 }
@@ -56,6 +58,11 @@ type ServerOptions struct {
 	NoPods bool
 	// Index is the server's place in the fabric; 0: the next free one.
 	Index int
+	// KernelArgument, such as ds=nocloud;s=URL, tells cloud-init where to find its seed, instead of
+	// UserData. In a container, cloud-init reads it from the command line of PID 1.
+	KernelArgument string
+	// Files are on the server's disk at its first boot, by path. Only root can read them.
+	Files map[string]string
 }
 
 // nameLimit leaves room for "v-" and "-" in a link's name of 15 bytes.
@@ -83,7 +90,7 @@ func (r *Rig) Add(o ServerOptions) (*Server, error) {
 			refused = fmt.Errorf("server %q has index %d; expected 1 to 250", o.Name, o.Index)
 			return
 		}
-		st.Servers = append(st.Servers, serverState{Name: o.Name, Index: o.Index, ID: serverID(st.Name, o.Name), Tags: o.Tags, Public: o.Public, Stack: o.Stack, Platform: o.Platform, NoPods: o.NoPods})
+		st.Servers = append(st.Servers, serverState{Name: o.Name, Index: o.Index, ID: serverID(st.Name, o.Name), Tags: o.Tags, Public: o.Public, Stack: o.Stack, Platform: o.Platform, NoPods: o.NoPods, KernelArgument: o.KernelArgument})
 	})
 	if err = errors.Join(refused, err); err != nil {
 		return nil, err
@@ -91,6 +98,11 @@ func (r *Rig) Add(o ServerOptions) (*Server, error) {
 	s, err := r.Server(o.Name)
 	if err != nil {
 		return nil, err
+	}
+	for path, content := range o.Files {
+		if err := machine.WriteFile(filepath.Join(s.path("up"), path), []byte(content), 0o600); err != nil {
+			return nil, err
+		}
 	}
 	return s, s.SetUserData(o.UserData)
 }
@@ -102,7 +114,7 @@ func serverID(rig, name string) string {
 }
 
 func (r *Rig) server(st serverState) *Server {
-	s := &Server{Name: st.Name, Index: st.Index, ID: st.ID, Tags: st.Tags, Stack: st.Stack, Platform: st.Platform, rig: r}
+	s := &Server{Name: st.Name, Index: st.Index, ID: st.ID, Tags: st.Tags, Stack: st.Stack, Platform: st.Platform, KernelArgument: st.KernelArgument, rig: r}
 	first := s.Lines()[0]
 	s.Gateway, s.Addr = first.Gateway, first.Addr
 	if !st.NoPods {
@@ -250,7 +262,7 @@ func (s *Server) nspawn() []string {
 	for _, d := range stateDirs {
 		argv = append(argv, "--bind="+filepath.Join(s.path("state"), d.name)+":"+d.path)
 	}
-	return append(argv, machine.InitPath)
+	return append(append(argv, machine.InitPath), strings.Fields(s.KernelArgument)...)
 }
 
 // Reboot restarts the server as `systemctl reboot` does and returns when the new

@@ -37,6 +37,8 @@ type serverState struct {
 	NoPods     bool            `json:"noPods,omitempty"`
 	Unplugged  bool            `json:"unplugged"`
 	Supervisor machine.Process `json:"supervisor"`
+
+	KernelArgument string `json:"kernelArgument,omitempty"`
 }
 
 func loadState(dir string) (state, error) {

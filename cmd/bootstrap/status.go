@@ -149,6 +149,7 @@ func writeRemarks(w io.Writer, s member.Status) {
 	}
 	if p := s.Preparation; p.Step != "" {
 		fmt.Fprintf(w, "%s: preparing the host: %s\n", name, preparing(p))
+		writeDownloads(w, name, p.Artefacts.Downloads)
 	}
 	if s.Phase != member.Ready { // by then another place had everything
 		for _, fault := range s.Preparation.Artefacts.Faults {
@@ -233,7 +234,7 @@ var agentStates = map[string]string{
 
 // preparing says what host preparation does now.
 func preparing(p member.Preparation) string {
-	if f := p.Artefacts; p.Step == "artefacts" && f.Items > 0 {
+	if f := p.Artefacts; p.Step == "artefacts" && f.Items > 0 || p.Step == "images" && f.Done < f.Items {
 		return fmt.Sprintf("downloading artifacts (%d of %d files, %d of %d MB)", f.Done, f.Items, f.Bytes/1e6, f.Size/1e6)
 	}
 	return p.Step

@@ -25,6 +25,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/share"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -43,13 +44,15 @@ type Store struct {
 	Arch  string // amd64 or arm64
 	// Peers are asked before mirrors; nil is nobody.
 	Peers func(ctx context.Context) []Peer
+	// Group coordinates downloads with other booting servers; nil downloads without them.
+	Group *share.Group
 	HTTP  *http.Client
 	Free  func(path string) (bytes uint64, err error)
 	Now   func() time.Time
 	Log   *slog.Logger
 
 	mu       sync.Mutex
-	corrupt  map[string]time.Time // URLs and peers that gave another file, and when
+	corrupt  map[string]time.Time // when a source served a wrong file, by location and sha256
 	progress progress
 }
 
@@ -85,46 +88,70 @@ func (s *Store) item(p cluster.Pin) (item, error) {
 	return it, nil
 }
 
-// parallel is how many artefacts are fetched at once: enough to fill a line with a
-// few large files, few enough for a mirror that all servers ask at once.
-const parallel = 4
-
 // Fetch returns when every pin lies in the cache, verified. What can be had is
 // had, even if another one fails. report hears how far it is.
 func (s *Store) Fetch(ctx context.Context, pins []cluster.Pin, report func(member.Fetching)) error {
+	return s.FetchEach(ctx, pins, report, func(cluster.Pin) {})
+}
+
+// FetchEach is like Fetch, and calls arrived for each pin as soon as it is in the cache.
+// arrived may be called concurrently, and must not block.
+func (s *Store) FetchEach(ctx context.Context, pins []cluster.Pin, report func(member.Fetching), arrived func(cluster.Pin)) error {
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return fmt.Errorf("creating the artifact directory: %w", err)
 	}
 	var missing []item
 	var errs []error
+	waiting := map[string][]cluster.Pin{} // by sha256: two pins may name the same file
 	for _, p := range pins {
 		it, err := s.item(p)
-		if err == nil && !s.has(it) {
-			missing = append(missing, it)
+		switch {
+		case err != nil:
+			errs = append(errs, err)
+		case s.has(it):
+			arrived(p)
+		default:
+			if waiting[it.SHA256] == nil {
+				missing = append(missing, it)
+			}
+			waiting[it.SHA256] = append(waiting[it.SHA256], p)
 		}
-		errs = append(errs, err)
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	if len(missing) == 0 {
-		return nil
+	if len(errs) > 0 || len(missing) == 0 {
+		return errors.Join(errs...)
 	}
 	if err := s.checkSpace(missing); err != nil {
 		return err
 	}
 	s.progress.begin(missing, report)
-	var peers []Peer
-	if s.Peers != nil {
-		peers = s.Peers(ctx)
-	}
+	peers := sync.OnceValue(func() []Peer {
+		if s.Peers == nil {
+			return nil
+		}
+		return s.Peers(ctx)
+	})
 	failures := make([]error, len(missing))
+	done := func(it item, err error) {
+		failures[slices.IndexFunc(missing, func(m item) bool { return m.SHA256 == it.SHA256 })] = err
+		if s.progress.done(it, err); err == nil {
+			for _, p := range waiting[it.SHA256] {
+				arrived(p)
+			}
+		}
+	}
+	if s.Group != nil {
+		s.fetchInGroup(ctx, missing, peers, done)
+		return errors.Join(failures...)
+	}
 	var group errgroup.Group
-	group.SetLimit(parallel)
-	for i, it := range missing {
+	group.SetLimit(share.MirrorTransfers)
+	for _, it := range missing {
 		group.Go(func() error {
-			failures[i] = s.fetch(ctx, it, peers)
-			s.progress.done(it, failures[i])
+			sources := s.remoteSources(it, peers())
+			if s.Baked != "" {
+				sources = slices.Insert(sources, 0, s.baked(it))
+			}
+			done(it, s.fetch(ctx, it, sources))
 			return nil
 		})
 	}

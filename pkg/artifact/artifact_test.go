@@ -10,8 +10,10 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"os"
 	"path/filepath"
 	"slices"
@@ -366,5 +368,50 @@ func TestKeep(t *testing.T) {
 	slices.Sort(want)
 	if diff := cmp.Diff(want, left); diff != "" || err != nil {
 		t.Errorf("%v, left (-want +got)\n%s", err, diff)
+	}
+}
+
+// A mirror that has left the network drops connection attempts instead of refusing them.
+func TestVanishedMirrorCostsOneShortWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t)
+		gone := &http.Transport{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			httptrace.ContextClientTrace(ctx).ConnectStart(network, address) // as net.Dialer does
+			<-t.Context().Done()
+			return nil, t.Context().Err()
+		}}
+		s.HTTP = &http.Client{Transport: gone}
+		start := time.Now()
+		for _, name := range []string{"kubelet", "images-core"} {
+			file := filepath.Join(t.TempDir(), name)
+			if err := os.WriteFile(file, []byte(name), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			var p member.Fetching
+			if err := s.Fetch(t.Context(), []cluster.Pin{pin(name, []byte(name), "http://gone/"+name, "file://"+file)}, last(&p)); err != nil {
+				t.Fatal(err)
+			}
+			if diff := cmp.Diff([]string{"http://gone: too slow: no connection after 2.5s"}, p.Faults); diff != "" {
+				t.Error(diff)
+			}
+		}
+		if took := time.Since(start); took != connectTimeout {
+			t.Errorf("two fetches took %s, want %s", took, connectTimeout)
+		}
+	})
+}
+
+func TestFetchEachAnnouncesEveryAvailablePin(t *testing.T) {
+	m := serveFiles(t, map[string][]byte{"/a": []byte("a"), "/b": []byte("b")})
+	s := newStore(t)
+	cached := pin("cached", []byte("a"), m.URL+"/a")
+	if err := s.Fetch(t.Context(), []cluster.Pin{cached}, nil); err != nil {
+		t.Fatal(err)
+	}
+	pins := []cluster.Pin{cached, pin("absent", []byte("c"), m.URL+"/c"), pin("new", []byte("b"), m.URL+"/b"), pin("same", []byte("b"), m.URL+"/b")}
+	var arrived []string
+	err := s.FetchEach(t.Context(), pins, nil, func(p cluster.Pin) { arrived = append(arrived, p.Name) })
+	if err == nil || !slices.Equal(arrived, []string{"cached", "new", "same"}) || len(m.asked) != 3 {
+		t.Errorf("%q arrived after requests for %q: %v", arrived, m.asked, err)
 	}
 }

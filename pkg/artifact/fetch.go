@@ -14,6 +14,9 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/internal/share"
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 // source is a place that may have an artefact: the image, a peer or a mirror.
@@ -30,26 +33,19 @@ var (
 
 // fetch tries every place. One that is merely slow is left for the next, and asked
 // again with more patience when no other had it.
-func (s *Store) fetch(ctx context.Context, it item, peers []Peer) error {
+func (s *Store) fetch(ctx context.Context, it item, sources []source) error {
 	var failures []string
 	var slow []source
-	places := s.progress.failedLast(s.sources(it, peers))
+	places := s.progress.failedLast(sources)
 	try := func(f source, patient bool) (done bool) {
-		err := s.fetchFrom(ctx, it, f, patient)
-		if err == nil {
-			s.Log.Info("artifact", "name", it.name, "from", f.location, "bytes", it.Size)
-			return true
+		err := s.try(ctx, it, f, patient)
+		if err != nil && !s.notBaked(f, err) {
+			failures = append(failures, fmt.Sprintf("%s: %v", f.location, err))
 		}
-		if errors.Is(err, fs.ErrNotExist) && s.Baked != "" && f.name == s.Baked {
-			return false // an image need not have it
-		}
-		s.Log.Warn("artifact", "name", it.name, "from", f.location, "error", err)
-		s.progress.fault(f.name, err.Error())
-		failures = append(failures, fmt.Sprintf("%s: %v", f.location, err))
 		if errors.Is(err, errSlow) && !patient {
 			slow = append(slow, f)
 		}
-		return false
+		return err == nil
 	}
 	for i, f := range places {
 		if try(f, i == len(places)-1 && len(slow) == 0) {
@@ -67,13 +63,36 @@ func (s *Store) fetch(ctx context.Context, it item, peers []Peer) error {
 	return fmt.Errorf("cannot download %s: %s", it.name, strings.Join(failures, "; "))
 }
 
-// sources lists where an artefact may be, the nearest first.
-func (s *Store) sources(it item, peers []Peer) []source {
-	var out []source
-	if s.Baked != "" {
-		path := filepath.Join(s.Baked, it.SHA256)
-		out = append(out, source{name: s.Baked, location: path, open: opener(path)})
+// try fetches an artifact from one source, and reports the result in the log and the status.
+func (s *Store) try(ctx context.Context, it item, f source, patient bool) error {
+	s.progress.setSource(member.Download{Name: it.name, From: f.name})
+	err := s.fetchFrom(ctx, it, f, patient)
+	switch {
+	case err == nil:
+		s.Log.Info("artifact", "name", it.name, "from", f.location, "bytes", it.Size)
+		return nil
+	case ctx.Err() != nil, errors.Is(err, share.ErrBusy), s.notBaked(f, err): // not the source's fault
+	default:
+		s.Log.Warn("artifact", "name", it.name, "from", f.location, "error", err)
+		s.progress.fault(f.name, err.Error())
 	}
+	s.progress.setSource(member.Download{Name: it.name})
+	return err
+}
+
+func (s *Store) baked(it item) source {
+	path := filepath.Join(s.Baked, it.SHA256)
+	return source{name: s.Baked, location: path, open: opener(path)}
+}
+
+// notBaked reports whether err only says that the image lacks an artifact, which is normal.
+func (s *Store) notBaked(f source, err error) bool {
+	return s.Baked != "" && f.name == s.Baked && errors.Is(err, fs.ErrNotExist)
+}
+
+// remoteSources lists the peers and mirrors that may have an artifact, the nearest first.
+func (s *Store) remoteSources(it item, peers []Peer) []source {
+	var out []source
 	for _, p := range peers {
 		out = append(out, source{name: p.Name, location: p.Name, open: func(ctx context.Context, offset int64) (io.ReadCloser, int64, error) {
 			body, err := p.Open(ctx, it.SHA256, offset)
@@ -140,8 +159,9 @@ const corruptRetry = 10 * time.Minute
 // resumed file turns out corrupt, any part may be at fault: it is fetched whole once
 // more before the source counts as corrupt.
 func (s *Store) fetchFrom(ctx context.Context, it item, f source, patient bool) error {
+	key := f.location + " " + it.SHA256 // a peer has one location for all of its files
 	s.mu.Lock()
-	since, bad := s.corrupt[f.location]
+	since, bad := s.corrupt[key]
 	s.mu.Unlock()
 	if left := corruptRetry - s.Now().Sub(since); bad && left > 0 {
 		return fmt.Errorf("served the %w (sha256 mismatch); retrying in %s", errCorrupt, left.Round(time.Second))
@@ -155,7 +175,7 @@ func (s *Store) fetchFrom(ctx context.Context, it item, f source, patient bool) 
 		if s.corrupt == nil {
 			s.corrupt = map[string]time.Time{}
 		}
-		s.corrupt[f.location] = s.Now()
+		s.corrupt[key] = s.Now()
 		s.mu.Unlock()
 	}
 	return err
@@ -193,7 +213,7 @@ func (s *Store) download(ctx context.Context, it item, f source, patient bool) (
 	}
 	w := cancelIfSlow(ctx, cancel, patient)
 	defer w.stop()
-	body, at, err := f.open(ctx, offset)
+	body, at, err := f.open(limitConnect(ctx, cancel, patient), offset)
 	if err != nil {
 		return false, cancelCause(ctx, err)
 	}
@@ -204,7 +224,15 @@ func (s *Store) download(ctx context.Context, it item, f source, patient bool) (
 		}
 	}
 	s.progress.add(offset)
-	n, err := io.Copy(io.MultiWriter(part, hash, counter(w.add), counter(s.progress.add)), io.LimitReader(body, it.limit()-offset+1))
+	total := offset
+	count := counter(func(n int64) {
+		w.add(n)
+		s.progress.add(n)
+		if total += n; s.Group != nil {
+			s.Group.Received(it.SHA256, n, total)
+		}
+	})
+	n, err := io.Copy(io.MultiWriter(part, hash, count), io.LimitReader(body, it.limit()-offset+1))
 	if err != nil {
 		s.progress.add(-offset - n)
 		return false, cancelCause(ctx, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,7 +21,8 @@ type progress struct {
 	mu       sync.Mutex
 	now      member.Fetching
 	faults   map[string]string // since the start
-	failed   map[string]bool   // in this round
+	failed   map[string]time.Time
+	sources  map[string]member.Download // of unfinished artifacts, by name
 	reported int64
 	report   func(member.Fetching)
 }
@@ -29,9 +31,9 @@ func (p *progress) begin(items []item, report func(member.Fetching)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.now, p.reported, p.report = member.Fetching{Items: len(items)}, 0, report
-	p.failed = map[string]bool{}
+	p.sources = map[string]member.Download{}
 	if p.faults == nil {
-		p.faults = map[string]string{}
+		p.faults, p.failed = map[string]string{}, map[string]time.Time{}
 	}
 	for _, it := range items {
 		p.now.Size += it.Size
@@ -49,9 +51,20 @@ func (p *progress) add(n int64) {
 	}
 }
 
-func (p *progress) done(_ item, err error) {
+// setSource records where an artifact is coming from; an empty From means nowhere.
+func (p *progress) setSource(d member.Download) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.sources[d.Name] != d {
+		p.sources[d.Name] = d
+		p.send()
+	}
+}
+
+func (p *progress) done(it item, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.sources, it.name)
 	if err == nil {
 		p.now.Done++
 	}
@@ -63,18 +76,22 @@ func (p *progress) done(_ item, err error) {
 func (p *progress) fault(source, reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.faults[source], p.failed[source] = reason, true
+	p.faults[source], p.failed[source] = reason, time.Now()
 	p.send()
 }
 
-// failedLast moves sources that failed in this round to the end, so that a dead mirror
+// demotion is how long a source that failed is tried last. It outlasts a Fetch, because a
+// booting server fetches programs and image archives separately.
+const demotion = 5 * time.Minute
+
+// failedLast moves sources that failed recently to the end, so that a dead mirror
 // costs its time-out once and not for each artefact.
 func (p *progress) failedLast(places []source) []source {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var first, last []source
 	for _, f := range places {
-		if p.failed[f.name] {
+		if time.Since(p.failed[f.name]) < demotion {
 			last = append(last, f)
 		} else {
 			first = append(first, f)
@@ -92,6 +109,11 @@ func (p *progress) send() {
 	if p.report != nil {
 		now := p.now
 		now.Faults = slices.Clone(p.now.Faults)
+		for _, name := range slices.Sorted(maps.Keys(p.sources)) {
+			if d := p.sources[name]; d.From != "" {
+				now.Downloads = append(now.Downloads, d)
+			}
+		}
 		p.report(now)
 	}
 }
@@ -134,6 +156,31 @@ func cancelIfSlow(ctx context.Context, cancel context.CancelCauseFunc, patient b
 		}
 	}()
 	return w
+}
+
+// connectTimeout is how long a mirror may take to accept a connection while other sources
+// remain. A machine that has left the network, such as the one that ran userdata serve, does not
+// refuse connections; it never answers. The time allows for one lost SYN.
+const connectTimeout = 2500 * time.Millisecond
+
+// limitConnect returns a context whose HTTP request is cancelled if connecting takes too long.
+func limitConnect(ctx context.Context, cancel context.CancelCauseFunc, patient bool) context.Context {
+	if patient {
+		return ctx
+	}
+	var connected atomic.Bool
+	start := sync.OnceFunc(func() {
+		time.AfterFunc(connectTimeout, func() {
+			if !connected.Load() {
+				cancel(fmt.Errorf("%w: no connection after %s", errSlow, connectTimeout))
+			}
+		})
+	})
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		ConnectStart: func(_, _ string) { start() },
+		ConnectDone:  func(_, _ string, err error) { connected.CompareAndSwap(false, err == nil) },
+		GotConn:      func(httptrace.GotConnInfo) { connected.Store(true) },
+	})
 }
 
 func (w *meter) add(n int64) { w.bytes.Add(n) }

@@ -19,6 +19,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/share"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/rpc"
 )
@@ -29,11 +30,13 @@ type artifacts struct {
 	agents          *artifact.Store                      // programs of the agent
 	versions        *artifact.Store                      // of Kubernetes, for upgrades
 	sources         []func(sum string) (*os.File, error) // of what other servers may fetch here
+	pinned          map[string]bool                      // the sha256 of every file that the enrolment port may send
 	joining         bool
 	linked          chan struct{} // closed when known may be called
 	known           func() []agent.Peer
 	call            *rpc.Client
 	attempts        atomic.Uint32 // at asking them
+	waited          atomic.Bool   // a joining server waits for them only once
 }
 
 func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
@@ -44,7 +47,41 @@ func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
 	}
 	a.Store, a.agents, a.versions = in(layout.Artifacts), in(layout.Agents), in(layout.Versions)
 	a.sources = append(a.sources, a.Store.Open, a.agents.Open, a.versions.Open)
+	a.pinned = map[string]bool{}
+	for _, p := range c.Lock {
+		a.pinned[p.For(runtime.GOARCH).SHA256] = true
+	}
+	expect := c.Spec.Servers.Expect
+	if a.joining {
+		expect++ // this server is not a founder
+	}
+	a.Group = share.New(runtime.GOARCH, expect, func(sum string) bool {
+		f, err := a.openPinned(sum)
+		return err == nil && f.Close() == nil
+	})
 	return a
+}
+
+// openPinned opens an artifact of the lock file. Unlike Open, it never returns a snapshot or a
+// file that was fetched for an upgrade.
+func (a *artifacts) openPinned(sum string) (*os.File, error) {
+	if !a.pinned[sum] {
+		return nil, fs.ErrNotExist
+	}
+	return a.Store.Open(sum)
+}
+
+// share starts sharing pinned artifacts over the enrolment port, which needs no certificate
+// from the cluster and is therefore usable from the roll call on.
+func (a *artifacts) share(port *http.ServeMux, who rpc.Identify, call *rpc.Client, self share.Peer, seen func() []bootstrap.Peer) {
+	rpc.HandleSharing(port, who, a.Group.Answer, a.openPinned)
+	a.Group.Connect(share.Network{Self: self, Ask: call.Offers, Open: call.Shared, Peers: func() []share.Peer {
+		var out []share.Peer
+		for _, p := range seen() {
+			out = append(out, share.Peer{Inst: p.Inst, Address: p.Address})
+		}
+		return out
+	}})
 }
 
 // Open opens what is here of any, for another server.
@@ -72,8 +109,8 @@ func (a *artifacts) handler(server rpc.Serving, who rpc.Identify) http.Handler {
 }
 
 // Peers: a few are enough, the mirrors come after them. A server that joins a
-// formed cluster finds it within seconds, or not at all; one that founds has nobody
-// to ask yet.
+// formed cluster finds it within seconds, or not at all; one that founds relies on
+// the store's Group.
 const (
 	askedPeers  = 3
 	peerTimeout = 20 * time.Second
@@ -82,7 +119,7 @@ const (
 // peers are the servers of the formed cluster that this one may call.
 func (a *artifacts) peers(ctx context.Context) []artifact.Peer {
 	found := a.mayAsk()
-	if a.joining && len(found) == 0 {
+	if a.joining && len(found) == 0 && !a.waited.Swap(true) {
 		wait, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
 		tick := time.NewTicker(200 * time.Millisecond)

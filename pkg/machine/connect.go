@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/internal/share"
 	"github.com/mustermetal/muster/pkg/machine/internal/keys"
 	"github.com/mustermetal/muster/pkg/machine/internal/peers"
 	"github.com/mustermetal/muster/pkg/member"
@@ -68,11 +69,14 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	})
 	restores.self, restores.gossip, restores.calls = self, seen, calls
 	voter, members := restores.voter(spec, log), t.RequireCurrentCA(refused.Identify)
-	knocks := rpc.WithRestore(rpc.EnrolmentHandler(toAnybody{server}, keys.Identify), keys.Identify, voter.Answer)
-	knocks.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, keys.Identify)) // encrypted, for a new server
+	routes := rpc.WithRestore(rpc.EnrolmentHandler(toAnybody{server}, keys.Identify), keys.Identify, voter.Answer)
+	routes.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, keys.Identify)) // encrypted, for a new server
+	// A separate client, so that a vote never finds its open connection taken by a transfer.
+	transfers := rpc.NewClient(spec.Ports.Enrolment, t.Enrolment().ClientConfig, keys.Identify)
+	have.share(routes, keys.Identify, transfers, share.Peer{Inst: self.Inst, Address: at}, seen.Peers)
 	run := func(ctx context.Context) error {
 		work, ctx := errgroup.WithContext(ctx)
-		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.Enrolment().ServerConfig(), knocks, log) })
+		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.Enrolment().ServerConfig(), routes, log) })
 		work.Go(func() error {
 			return rpc.Serve(ctx, agents, refused.List().Track(t.AgentServerConfig()), rpc.WithRestore(have.handler(server, members), members, voter.Answer), log)
 		})

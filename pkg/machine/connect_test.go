@@ -28,6 +28,7 @@ type connected struct {
 	at      netip.Addr
 	trust   *keys.Store
 	fabric  bootstrap.Fabric
+	have    *artifacts
 }
 
 func connectAt(t *testing.T, c cluster.Cluster, address, inst string) connected {
@@ -35,8 +36,10 @@ func connectAt(t *testing.T, c cluster.Cluster, address, inst string) connected 
 	out := connected{inst: inst, at: netip.MustParseAddr(address), revoked: filepath.Join(t.TempDir(), "revoked.json")}
 	self := bootstrap.Self{Inst: inst, HW: id("b"), Node: plan.Node{Name: "n", Private: out.at}}
 	ctx, stop := context.WithCancel(context.Background())
+	out.have = newArtifacts(c, slog.New(slog.DiscardHandler))
+	out.have.Dir, out.have.Baked = t.TempDir(), t.TempDir()
 	var err error
-	out.trust, out.fabric, err = connect(ctx, t.TempDir(), out.revoked, c, newArtifacts(c, slog.New(slog.DiscardHandler)), restoreServer{}, slog.New(slog.DiscardHandler), self, quiet.Server(t))
+	out.trust, out.fabric, err = connect(ctx, t.TempDir(), out.revoked, c, out.have, restoreServer{}, slog.New(slog.DiscardHandler), self, quiet.Server(t))
 	if err != nil {
 		stop()
 		t.Fatal(err)

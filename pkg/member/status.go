@@ -103,6 +103,15 @@ type Fetching struct {
 	// Faults are places that failed, each with its last reason. They stay when
 	// another place had everything.
 	Faults []string `json:"faults,omitempty"`
+	// Downloads are the unfinished artifacts that have a source.
+	Downloads []Download `json:"downloads,omitempty"`
+}
+
+// Download says where an artifact is coming from.
+type Download struct {
+	Name    string `json:"name"`
+	From    string `json:"from"`              // a mirror, or "server ADDRESS"
+	Waiting bool   `json:"waiting,omitempty"` // that server is not sending it yet
 }
 
 // AddonStatus is one add-on and how far it is.

@@ -28,9 +28,15 @@ const (
 // ArtifactHandler answers GET /v1/artifacts/SHA256 on the agent port with a
 // verified artefact, from an offset on when the request has a range.
 func ArtifactHandler(open func(sha256 string) (*os.File, error), who Identify) http.Handler {
-	slots := make(chan struct{}, givenAtOnce)
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/artifacts/{sha256}", func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("GET /v1/artifacts/{sha256}", sendFiles(open, who))
+	return mux
+}
+
+// sendFiles sends the file that the path's sha256 names, to at most givenAtOnce callers at a time.
+func sendFiles(open func(sha256 string) (*os.File, error), who Identify) http.Handler {
+	slots := make(chan struct{}, givenAtOnce)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS == nil {
 			reply(w, http.StatusForbidden, failure{"not a TLS connection"})
 			return
@@ -56,21 +62,34 @@ func ArtifactHandler(open func(sha256 string) (*os.File, error), who Identify) h
 		if info, err := f.Stat(); err == nil {
 			within = max(within, time.Duration(info.Size()/slowestRate)*time.Second)
 		}
-		if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(within)); err != nil {
-			reply(w, http.StatusInternalServerError, failure{err.Error()})
-			return
-		}
 		w.Header().Set("Content-Type", "application/octet-stream")
-		http.ServeContent(w, r, "", time.Time{}, f)
+		http.ServeContent(transfer{w, time.Now().Add(within)}, r, "", time.Time{}, f)
 	})
-	return mux
+}
+
+// transfer ends a response at its deadline, or when the receiver stops reading. Otherwise a
+// few receivers that lost power would hold all slots until the deadline.
+type transfer struct {
+	http.ResponseWriter
+	deadline time.Time
+}
+
+func (t transfer) Write(b []byte) (int, error) {
+	wait := min(answerTime, time.Until(t.deadline))
+	if err := http.NewResponseController(t.ResponseWriter).SetWriteDeadline(time.Now().Add(wait)); err != nil {
+		return 0, err
+	}
+	return t.ResponseWriter.Write(b)
 }
 
 // Artifact opens a server's copy of an artefact from an offset on. The caller
 // compares the sha256: a peer is no authority.
 func (c *Client) Artifact(ctx context.Context, p agent.Peer, sha256 string, offset int64) (io.ReadCloser, error) {
+	return c.openFile(ctx, p, "/v1/artifacts/"+sha256, offset)
+}
+
+func (c *Client) openFile(ctx context.Context, p agent.Peer, path string, offset int64) (io.ReadCloser, error) {
 	at := netip.AddrPortFrom(p.Address, c.port)
-	path := "/v1/artifacts/" + sha256
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+at.String()+path, nil)
 	if err != nil {
 		return nil, fmt.Errorf("request to %s failed: %w", at, err)

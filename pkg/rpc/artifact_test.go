@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/internal/share"
 	"github.com/mustermetal/muster/pkg/rpc"
 )
 
@@ -71,5 +72,14 @@ func TestArtifactBusy(t *testing.T) {
 	}
 	if _, err := c.Artifact(t.Context(), to, strings.Repeat("ab", 32), 0); !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "sending artifacts to 4 other servers") {
 		t.Errorf("the fifth: %v", err)
+	}
+}
+
+func TestOlderAgentDoesNotShare(t *testing.T) {
+	ca := newCA(t)
+	p := serve(t, keyring(t, ca, serverInst, serverHW).ServerConfig(), rpc.EnrolmentHandler(struct{ rpc.Enrolling }{}, who))
+	_, err := client(p, keyring(t, ca, callerInst, callerHW)).Offers(t.Context(), share.Peer{Inst: serverInst, Address: loopback}, share.Request{})
+	if !errors.Is(err, share.ErrUnsupported) {
+		t.Errorf("got %v, want %v", err, share.ErrUnsupported)
 	}
 }

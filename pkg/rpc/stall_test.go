@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,4 +126,40 @@ func expectAnswer(conn net.Conn, code int) error {
 		return fmt.Errorf("%d bytes after the answer, %w", n, err)
 	}
 	return nil
+}
+
+// A receiver that has lost power must not hold one of the few transfer slots for minutes.
+func TestTransferEndsWhenTheReceiverStopsReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ca, path := newCA(t), filepath.Join(t.TempDir(), "artifact")
+		if err := os.WriteFile(path, make([]byte, 1<<20), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		files := rpc.ArtifactHandler(func(string) (*os.File, error) { return os.Open(path) }, who)
+		l := pipes{make(chan net.Conn), make(chan struct{})}
+		ctx, stop := context.WithCancel(t.Context())
+		ended, done := make(chan struct{}), make(chan error)
+		go func() {
+			done <- rpc.Serve(ctx, l, keyring(t, ca, serverInst, serverHW).ServerConfig(), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				files.ServeHTTP(w, r)
+				close(ended)
+			}), slog.New(&record{}))
+		}()
+		near, far := net.Pipe()
+		l.calls <- far
+		began := time.Now()
+		conn := tls.Client(near, keyring(t, ca, callerInst, callerHW).ClientConfig(serverInst))
+		if _, err := io.WriteString(conn, "GET /v1/artifacts/ab HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		<-ended
+		if took := time.Since(began); took > 35*time.Second { // including 5 s for the TLS alert
+			t.Errorf("the transfer ended after %s, want at most 35s", took)
+		}
+		_ = near.Close()
+		stop()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }

@@ -1,8 +1,8 @@
 // Package rpc carries the calls between agents: JSON over HTTP over mutual TLS,
 // on two ports of the private address. The enrolment port takes any holder of
-// the cluster's secret and can only vote, enrol and read status; the agent port
-// takes only certificates of the agent CA. Who is calling is read from the
-// certificate, never from the body.
+// the cluster's secret and can only vote, enrol, read status and copy pinned artifacts;
+// the agent port takes only certificates of the agent CA. Who is calling is
+// read from the certificate, never from the body.
 //
 // Floor 2, for muster's own programs. It holds no decision: servers call the interfaces given to them.
 // docs/formats.md describes the wire format, whose version is in every path.

@@ -113,7 +113,12 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 			}
 			return h.startContainerd(ctx, sandbox)
 		}},
-		{"images", func(ctx context.Context) error { return h.importMissing(ctx, images) }},
+		{"images", func(ctx context.Context) error {
+			return h.importMissing(ctx, images, after(now.Artefacts, func(f member.Fetching) {
+				now.Artefacts = f
+				report(now)
+			}))
+		}},
 	} {
 		progress(s.name)
 		if err := s.do(ctx); err != nil {

@@ -94,19 +94,13 @@ func (h *Host) remember(i installed, p cluster.Pin) error {
 	return h.Write(h.path(installedFile), append(data, '\n'), 0o600)
 }
 
-// installArtefacts lays what the lock file pins and the image lacks. Nothing is
-// laid before everything was fetched.
+// The programs that the lock file pins and the image lacks are installed here, each as
+// soon as it has arrived. Image archives come later, when containerd can import them.
 func (h *Host) installArtefacts(ctx context.Context, report func(member.Fetching)) error {
 	record := h.installed()
-	var fetch, lay []cluster.Pin
+	var missing []cluster.Pin
 	for _, p := range h.Cluster.Lock {
-		if _, pulled := p.Image(); pulled {
-			continue
-		}
-		if isImages(p) {
-			if record.Artefacts[p.Name] != p.For(h.Arch).SHA256 && !h.formed() {
-				fetch = append(fetch, p)
-			}
+		if _, pulled := p.Image(); pulled || isImages(p) {
 			continue
 		}
 		if len(h.filesOf(p.Name)) == 0 {
@@ -117,24 +111,16 @@ func (h *Host) installArtefacts(ctx context.Context, report func(member.Fetching
 			return err
 		}
 		if !there {
-			fetch, lay = append(fetch, p), append(lay, p)
+			missing = append(missing, p)
 		}
 	}
-	if len(fetch) == 0 {
+	if len(missing) == 0 {
 		return nil
 	}
-	if err := h.Artifacts.Fetch(ctx, fetch, report); err != nil {
+	if err := h.checkUnpacked(missing); err != nil {
 		return err
 	}
-	if err := h.checkUnpacked(lay); err != nil {
-		return err
-	}
-	for _, p := range lay {
-		if err := h.install(ctx, p, record); err != nil {
-			return err
-		}
-	}
-	return nil
+	return h.fetchAndUse(ctx, missing, report, func(p cluster.Pin) error { return h.install(ctx, p, record) })
 }
 
 // isInstalled says whether the server has the pinned version of an artefact, from the
@@ -213,7 +199,7 @@ func (h *Host) install(ctx context.Context, p cluster.Pin, record installed) err
 }
 
 // unpackFactor bounds how much larger than its archive an artefact is; Go programs
-// compress to a third.
+// compress to a third, which leaves room for the download itself.
 const unpackFactor = 4
 
 // checkUnpacked checks that the programs fit onto the disk.
@@ -232,24 +218,39 @@ func (h *Host) checkUnpacked(pins []cluster.Pin) error {
 	return nil
 }
 
-// importMissing imports the image archives of the lock file and logs which images
-// will have to be pulled.
-func (h *Host) importMissing(ctx context.Context, want []string) error {
+// importMissing downloads the image archives of the lock file, imports each as soon as it has
+// arrived, and logs which images will have to be pulled.
+func (h *Host) importMissing(ctx context.Context, want []string, report func(member.Fetching)) error {
+	record := h.installed()
+	load := func(p cluster.Pin) error {
+		if err := h.importImages(ctx, h.Artifacts, p); err != nil {
+			return err
+		}
+		return h.remember(record, p)
+	}
+	var download, cached []cluster.Pin
+	for _, p := range h.Cluster.Lock {
+		switch {
+		case !isImages(p):
+		case record.Artefacts[p.Name] != p.For(h.Arch).SHA256 && !h.formed():
+			download = append(download, p)
+		default:
+			cached = append(cached, p)
+		}
+	}
+	if err := h.fetchAndUse(ctx, download, report, load); err != nil {
+		return err
+	}
 	missing, err := h.missing(ctx, want)
 	if err != nil {
 		return err
 	}
-	record := h.installed()
-	for _, p := range h.Cluster.Lock {
-		if !isImages(p) || record.Artefacts[p.Name] == p.For(h.Arch).SHA256 && len(missing) == 0 {
+	for _, p := range cached {
+		if record.Artefacts[p.Name] == p.For(h.Arch).SHA256 && len(missing) == 0 {
 			continue
 		}
-		if err := h.importImages(ctx, h.Artifacts, p); errors.Is(err, fs.ErrNotExist) && (record.Artefacts[p.Name] != "" || h.formed()) {
-			continue // imported before, and the cache was emptied since; or not for this node
-		} else if err != nil {
-			return err
-		}
-		if err := h.remember(record, p); err != nil {
+		// The cache may have been emptied since the import, and a node does not download new archives.
+		if err := load(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -160,7 +161,7 @@ func TestInstallsWhatIsMissing(t *testing.T) {
 	if err := h.Prepare(t.Context(), report); err != nil {
 		t.Fatal(err)
 	}
-	all := []string{"cni-plugins", "containerd", "crictl", "images-core", "kubeadm", "kubectl", "kubelet", "runc"}
+	all := []string{"cni-plugins", "containerd", "crictl", "kubeadm", "kubectl", "kubelet", "runc", "images-core"}
 	if diff := cmp.Diff(all, a.fetched); diff != "" {
 		t.Error(diff)
 	}
@@ -291,4 +292,49 @@ func TestInstallSaysWhy(t *testing.T) {
 			}
 		})
 	}
+}
+
+// stepwise delivers the next artifact only after the previous one has been installed or imported.
+type stepwise struct {
+	*mirror
+	used chan struct{}
+}
+
+func (s stepwise) FetchEach(ctx context.Context, pins []cluster.Pin, _ func(member.Fetching), arrived func(cluster.Pin)) error {
+	for _, p := range pins {
+		arrived(p)
+		select {
+		case <-s.used:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+func (s stepwise) Install(ctx context.Context, p cluster.Pin, place func(string) (string, bool)) error {
+	s.used <- struct{}{}
+	return s.mirror.Install(ctx, p, place)
+}
+
+func (s stepwise) Path(ctx context.Context, p cluster.Pin) (string, error) {
+	s.used <- struct{}{}
+	return s.mirror.Path(ctx, p)
+}
+
+func TestArtifactsAreUsedAsTheyArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // reports a deadlock at once
+		h, m, a := lockedHost(t)
+		if err := os.RemoveAll(m.path(layout.Local.Bin())); err != nil {
+			t.Fatal(err)
+		}
+		h.Cluster.Lock = append(h.Cluster.Lock, cluster.Pin{Name: "images-extra", AMD64: digest("extra")})
+		h.Artifacts = stepwise{a, make(chan struct{})}
+		if err := h.Prepare(t.Context(), func(member.Preparation) {}); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff([]string{"/cache/images-core", "/cache/images-extra"}, m.imported); diff != "" {
+			t.Error(diff)
+		}
+	})
 }

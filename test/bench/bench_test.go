@@ -12,8 +12,8 @@ import (
 
 func TestTable(t *testing.T) {
 	var b strings.Builder
-	missed := table(&b, []result{{"size", 29.2, 30, "MB"}, {"ratio", 1.04, 1, ""}})
-	want := "WHAT   MEASURED  BUDGET    \nsize   29.20 MB  <= 30 MB  \nratio  1.04      <= 1      MISSED\n"
+	missed := table(&b, []result{{"size", 29.2, 30, "MB"}, {"ratio", 1.04, 1, ""}, {"old", 3, noBudget, "s"}})
+	want := "WHAT   MEASURED  BUDGET    \nsize   29.20 MB  <= 30 MB  \nratio  1.04      <= 1      MISSED\nold    3.00 s    none      \n"
 	if got := b.String(); got != want || missed != 1 {
 		t.Errorf("%d missed, table:\n%swant:\n%s", missed, got, want)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,22 +17,61 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/test/faults"
 	"github.com/mustermetal/muster/test/faults/fabric"
+	"github.com/mustermetal/muster/test/rig/machine"
 )
 
 // fence measures the vote on light servers: real agents on real systemd, without
-// Kubernetes.
-func (b *bench) fence(ctx context.Context) (results []result, err error) {
+// Kubernetes. The baseline agent's results follow, and have no budget.
+func (b *bench) fence(ctx context.Context) ([]result, error) {
 	if b.formations == 0 {
 		return nil, nil
 	}
-	lab, err := faults.New(ctx, faults.Options{Cache: b.cache, Agent: b.agent, Seed: rand.Uint64(), Log: os.Stderr})
+	results, err := b.fenceOf(ctx, b.agent, faults.Plan.Render)
+	if err != nil || b.baseline == "" {
+		return results, err
+	}
+	baseline, err := b.fenceOf(ctx, b.baseline, func(p faults.Plan) ([]byte, error) {
+		return renderWith(ctx, filepath.Join(filepath.Dir(b.baseline), "userdata"), p)
+	})
+	for _, r := range baseline {
+		results = append(results, result{"baseline: " + r.what, r.value, noBudget, r.unit})
+	}
+	return results, err
+}
+
+// renderer renders the user-data of a light cluster.
+type renderer func(faults.Plan) ([]byte, error)
+
+// renderWith runs another release's userdata, because an older agent rejects newer keys and
+// has its own units.
+func renderWith(ctx context.Context, userdata string, p faults.Plan) (data []byte, err error) {
+	file, err := p.File()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "muster-bench-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	path, secret := filepath.Join(dir, "cluster.yaml"), filepath.Join(dir, "secret")
+	if err := errors.Join(os.WriteFile(path, file, 0o600), os.WriteFile(secret, []byte(p.Secret.Reveal()+"\n"), 0o600)); err != nil {
+		return nil, err
+	}
+	out, err := machine.Output(ctx, userdata, "render", "-f", path, "--secret", secret)
+	return []byte(out), err
+}
+
+func (b *bench) fenceOf(ctx context.Context, agent string, render renderer) (results []result, err error) {
+	fmt.Fprintf(os.Stderr, "bench: the fence with %s\n", agent)
+	lab, err := faults.New(ctx, faults.Options{Cache: b.cache, Agent: agent, Seed: rand.Uint64(), Log: os.Stderr})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, lab.Close(context.WithoutCancel(ctx))) }()
 	var took []float64
 	for i := range b.formations {
-		seconds, err := b.decide(ctx, lab)
+		seconds, err := b.decide(ctx, lab, render)
 		if err != nil {
 			return nil, err
 		}
@@ -43,7 +83,7 @@ func (b *bench) fence(ctx context.Context) (results []result, err error) {
 		var took []float64
 		starts := max(1, b.formations/4)
 		for i := range starts {
-			seconds, err := b.start(ctx, lab, n)
+			seconds, err := b.start(ctx, lab, render, n)
 			if err != nil {
 				return nil, err
 			}
@@ -60,11 +100,11 @@ const lightPatience = 3 * time.Minute
 
 // decide lets three servers prepare out of sight of each other, then lets them see
 // each other, and returns the seconds that the leader then took to GO.
-func (b *bench) decide(ctx context.Context, lab *faults.Lab) (seconds float64, err error) {
+func (b *bench) decide(ctx context.Context, lab *faults.Lab, render renderer) (seconds float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lightPatience)
 	defer cancel()
 	defer func() { err = errors.Join(err, lab.Clear(context.WithoutCancel(ctx))) }()
-	servers, err := light(lab, 3, false)
+	servers, err := light(lab, render, 3, false)
 	if err != nil {
 		return 0, err
 	}
@@ -91,11 +131,11 @@ func (b *bench) decide(ctx context.Context, lab *faults.Lab) (seconds float64, e
 
 // start boots n servers without their agents, starts all of these at once, and
 // returns the seconds from the start of the last process to GO at the leader.
-func (b *bench) start(ctx context.Context, lab *faults.Lab, n int) (seconds float64, err error) {
+func (b *bench) start(ctx context.Context, lab *faults.Lab, render renderer, n int) (seconds float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lightPatience)
 	defer cancel()
 	defer func() { err = errors.Join(err, lab.Clear(context.WithoutCancel(ctx))) }()
-	servers, err := light(lab, n, true)
+	servers, err := light(lab, render, n, true)
 	if err != nil {
 		return 0, err
 	}
@@ -144,7 +184,7 @@ func (b *bench) start(ctx context.Context, lab *faults.Lab, n int) (seconds floa
 	return gone.Sub(last).Seconds(), nil
 }
 
-func light(lab *faults.Lab, n int, idle bool) ([]*faults.Server, error) {
+func light(lab *faults.Lab, render renderer, n int, idle bool) ([]*faults.Server, error) {
 	names := []string{"cp1"}
 	for i := range n - 1 {
 		names = append(names, fmt.Sprintf("w%d", i+1))
@@ -153,7 +193,7 @@ func light(lab *faults.Lab, n int, idle bool) ([]*faults.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := plan.Render()
+	data, err := render(plan)
 	if err != nil {
 		return nil, err
 	}

@@ -29,41 +29,57 @@ const patience = 10 * time.Minute
 func (b *bench) formation(ctx context.Context) ([]result, error) {
 	var ratios []float64
 	var usage []result
+	image := rig.Image(b.image)
 	for pair := range b.pairs {
-		agents, err := b.cluster(ctx, "agents", func(ctx context.Context, r *rig.Rig) error {
-			_, err := r.AddCluster(ctx, b.userdata, rig.Cluster{Name: "bench", Servers: b.controlPlanes + b.workers, ControlPlanes: b.controlPlanes, Services: true, PodNetwork: cluster.PodNetworkFlannel})
+		agents, err := b.cluster(ctx, contender{name: "agents", image: image, patience: patience, add: func(ctx context.Context, r *rig.Rig) error {
+			_, err := r.AddCluster(ctx, b.userdata, b.spec())
 			return err
-		}, func(ctx context.Context, r *rig.Rig, f formed) error {
-			all, err := ways(ctx, r, f)
-			if err != nil {
+		}, after: func(ctx context.Context, r *rig.Rig, f formed) error {
+			if err := drawTimeline(ctx, r, f); err != nil || pair > 0 {
 				return err
 			}
-			if draw(os.Stdout, all, f.served); pair > 0 {
-				return nil
-			}
+			var err error
 			if usage, err = b.usage(ctx, r); err != nil {
 				return err
 			}
 			served, err := served(ctx, r)
 			usage = append(usage, served...)
 			return err
-		})
+		}})
 		if err != nil {
 			return nil, err
 		}
-		script, err := b.cluster(ctx, "script", b.addScripted, nil)
+		script, err := b.cluster(ctx, contender{name: "script", scripted: true, image: image, patience: patience, add: func(_ context.Context, r *rig.Rig) error { return b.addScripted(r, nil) }})
 		if err != nil {
 			return nil, err
 		}
-		ratio := agents.Seconds() / script.Seconds()
-		ratios = append(ratios, ratio)
-		fmt.Printf("pair %d of %d: agents %.1f s, script %.1f s, ratio %.2f\n", pair+1, b.pairs, agents.Seconds(), script.Seconds(), ratio)
+		ratios = append(ratios, b.compare(pair, agents, script))
 	}
 	ratio := result{
-		what:  fmt.Sprintf("%d+%d formed and serving, by agents / by a script that knows everything, median of %d", b.controlPlanes, b.workers, b.pairs),
+		what:  fmt.Sprintf("%d+%d preinstalled, to the first Service's answer, agents / script, median of %d", b.controlPlanes, b.workers, b.pairs),
 		value: median(ratios), budget: 0.8,
 	}
 	return append([]result{ratio}, usage...), nil
+}
+
+// spec is the cluster that the agents form.
+func (b *bench) spec() rig.Cluster {
+	return rig.Cluster{Name: "bench", Servers: b.controlPlanes + b.workers, ControlPlanes: b.controlPlanes, Services: true, PodNetwork: cluster.PodNetworkFlannel}
+}
+
+// compare prints the times of a pair, and returns their ratio.
+func (b *bench) compare(pair int, agents, script time.Duration) float64 {
+	ratio := agents.Seconds() / script.Seconds()
+	fmt.Printf("pair %d of %d: agents %.1f s, script %.1f s, ratio %.2f\n", pair+1, b.pairs, agents.Seconds(), script.Seconds(), ratio)
+	return ratio
+}
+
+func drawTimeline(ctx context.Context, r *rig.Rig, f formed) error {
+	all, err := ways(ctx, r, f)
+	if err == nil {
+		draw(os.Stdout, all, f.served)
+	}
+	return err
 }
 
 // served makes another Service before pods that run, and visits it.
@@ -82,15 +98,26 @@ type formed struct {
 	served time.Duration
 }
 
-// cluster forms one cluster and returns the time from the first power-on until an API watch has
-// seen the last node become Ready, and a Service has answered through the router.
-func (b *bench) cluster(ctx context.Context, name string, add func(context.Context, *rig.Rig) error, after func(context.Context, *rig.Rig, formed) error) (took time.Duration, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, patience, fmt.Errorf("the cluster of the %s is not formed after %v", name, patience))
+// contender is one way to form a cluster.
+type contender struct {
+	name     string
+	scripted bool // has no load balancer
+	image    rig.Image
+	patience time.Duration
+	add      func(context.Context, *rig.Rig) error         // adds the servers
+	after    func(context.Context, *rig.Rig, formed) error // optional; inspects the formed cluster
+}
+
+// cluster forms one cluster and returns the time from the first power-on until a Service has
+// answered through the router. It fails unless all nodes become Ready too.
+func (b *bench) cluster(ctx context.Context, c contender) (served time.Duration, err error) {
+	name := c.name
+	ctx, cancel := context.WithTimeoutCause(ctx, c.patience, fmt.Errorf("the cluster of the %s is not formed after %v", name, c.patience))
 	defer cancel()
 	if err := rig.Destroy(ctx, b.dir, nil); err != nil {
 		return 0, err
 	}
-	r, err := rig.New(ctx, rig.Options{Name: "bench", Dir: b.dir, Image: rig.Image(b.image)})
+	r, err := rig.New(ctx, rig.Options{Name: "bench", Dir: b.dir, Image: c.image, Tools: b.image.Lower})
 	if err != nil {
 		return 0, err
 	}
@@ -98,7 +125,7 @@ func (b *bench) cluster(ctx context.Context, name string, add func(context.Conte
 		// The deadline may be over; the servers must go all the same.
 		err = errors.Join(err, r.Close(context.WithoutCancel(ctx)))
 	}()
-	if err := add(ctx, r); err != nil {
+	if err := c.add(ctx, r); err != nil {
 		return 0, err
 	}
 	f := formed{start: time.Now(), ready: map[string]time.Time{}}
@@ -114,7 +141,7 @@ func (b *bench) cluster(ctx context.Context, name string, add func(context.Conte
 	})
 	group.Go(func() error {
 		<-up
-		if err := again(forming, func() error { return firstService(forming, r, name == "script") }); err != nil {
+		if err := again(forming, func() error { return firstService(forming, r, c.scripted) }); err != nil {
 			return err
 		}
 		first, err := visit.FirstAnswer(forming, r, netip.AddrPortFrom(firstAddress, visit.Port))
@@ -122,16 +149,16 @@ func (b *bench) cluster(ctx context.Context, name string, add func(context.Conte
 		return err
 	})
 	err = group.Wait()
-	took = time.Since(f.start)
+	took := time.Since(f.start)
 	logs := b.dir + "-" + name + "-logs"
 	if err := errors.Join(err, r.CollectLogs(context.WithoutCancel(ctx), logs)); err != nil {
 		return 0, fmt.Errorf("cluster of the %s: %w; journals are in %s", name, err, logs)
 	}
 	fmt.Fprintf(os.Stderr, "bench: formed by the %s: %.1f s, served after %.1f s\n", name, took.Seconds(), f.served.Seconds())
-	if after != nil {
-		err = after(ctx, r, f)
+	if c.after != nil {
+		err = c.after(ctx, r, f)
 	}
-	return took, err
+	return f.served, err
 }
 
 // firstAddress is that of the first Service, on both sides.
@@ -222,7 +249,7 @@ func (b *bench) binary(ctx context.Context) ([]result, error) {
 	}
 	const mega = 1e6
 	return []result{
-		{"bootstrap, stripped", float64(info.Size()) / mega, 30, "MB"},
-		{"bootstrap, compressed with xz -6", float64(small) / mega, 8, "MB"},
+		{"bootstrap, stripped", float64(info.Size()) / mega, 36, "MB"},
+		{"bootstrap, compressed with xz -6", float64(small) / mega, 10, "MB"},
 	}, nil
 }

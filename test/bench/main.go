@@ -1,9 +1,9 @@
 // Command bench measures muster against its budgets and prints a table. It exits
 // with 1 when one is missed.
 //
-//	go run ./test/bench              # five pairs of clusters, about a quarter of an hour
-//	go run ./test/bench --pairs 1    # quick, and worth less
-//	go run ./test/bench --fence      # the fence alone, some minutes
+//	make bench                                    # all cases
+//	make bench CASE=bare PAIRS=1                  # one pair of one case
+//	make bench CASE=fence BASELINE=old/bootstrap  # the fence, compared with another agent
 package main
 
 import (
@@ -35,7 +35,7 @@ func main() {
 // bench is one run of all measurements.
 type bench struct {
 	controlPlanes, workers, pairs, formations int
-	cache, dir, agent, userdata               string
+	cache, dir, agent, baseline, userdata     string
 	image                                     images.Image
 }
 
@@ -47,32 +47,46 @@ func run(ctx context.Context) (missed int, err error) {
 	flag.StringVar(&b.cache, "cache", os.Getenv("MUSTER_CACHE"), "directory of everything built (default: muster in the user's cache directory)")
 	flag.StringVar(&b.agent, "agent", "bin/bootstrap", "the agent")
 	flag.StringVar(&b.userdata, "userdata", "bin/userdata", "the generator")
-	fenceOnly := flag.Bool("fence", false, "measure the fence alone, on light servers")
+	flag.StringVar(&b.baseline, "baseline", "", "another agent to measure in the fence case too; its userdata must be in the same directory")
+	only := flag.String("case", "", "the only case to run: size, fence, formation or bare (default: all)")
+	fenceOnly := flag.Bool("fence", false, "the same as --case fence")
 	flag.IntVar(&b.formations, "formations", 20, "how many light clusters to form for a median; 0 leaves the fence out")
 	flag.Parse()
 	if flag.NArg() > 0 || b.pairs < 1 {
 		return 0, fmt.Errorf("arguments %q, %d pairs; expected flags only and at least one pair", flag.Args(), b.pairs)
 	}
+	if *fenceOnly {
+		*only = "fence"
+	}
+	cases := []struct {
+		name       string
+		needsImage bool
+		measure    func(context.Context) ([]result, error)
+	}{{"size", false, b.binary}, {"fence", false, b.fence}, {"formation", true, b.formation}, {"bare", true, b.bare}}
 	if b.cache, err = images.DefaultCache(b.cache); err != nil {
 		return 0, err
 	}
 	b.dir = filepath.Join(b.cache, "bench")
-	if !*fenceOnly {
-		if b.image, err = images.Ensure(ctx, images.Options{Cache: b.cache, Agent: b.agent, Log: os.Stderr}); err != nil {
-			return 0, err
-		}
-	}
 	var results []result
-	measures := []func(context.Context) ([]result, error){b.binary, b.fence, b.formation}
-	if *fenceOnly {
-		measures = []func(context.Context) ([]result, error){b.fence}
-	}
-	for _, measure := range measures {
-		more, err := measure(ctx)
+	known := false
+	for _, c := range cases {
+		if *only != "" && *only != c.name {
+			continue
+		}
+		known = true
+		if c.needsImage && len(b.image.Lower) == 0 {
+			if b.image, err = images.Ensure(ctx, images.Options{Cache: b.cache, Agent: b.agent, Log: os.Stderr}); err != nil {
+				return 0, err
+			}
+		}
+		more, err := c.measure(ctx)
 		if err != nil {
 			return 0, err
 		}
 		results = append(results, more...)
+	}
+	if !known {
+		return 0, fmt.Errorf("unknown case %q; expected size, fence, formation or bare", *only)
 	}
 	fmt.Println()
 	return table(os.Stdout, results), nil

@@ -15,7 +15,10 @@ type result struct {
 	unit   string
 }
 
-func (r result) missed() bool { return r.value > r.budget }
+// noBudget marks a result that is only shown for comparison.
+const noBudget = 0
+
+func (r result) missed() bool { return r.budget != noBudget && r.value > r.budget }
 
 // table writes the table and returns how many budgets were missed.
 func table(out io.Writer, results []result) (missed int) {
@@ -27,7 +30,11 @@ func table(out io.Writer, results []result) (missed int) {
 			missed++
 			verdict = "MISSED"
 		}
-		fmt.Fprintf(w, "%s\t%.2f %s\t<= %g %s\t%s\n", r.what, r.value, r.unit, r.budget, r.unit, verdict)
+		budget := "none"
+		if r.budget != noBudget {
+			budget = fmt.Sprintf("<= %g %s", r.budget, r.unit)
+		}
+		fmt.Fprintf(w, "%s\t%.2f %s\t%s\t%s\n", r.what, r.value, r.unit, budget, verdict)
 	}
 	_ = w.Flush() // to a terminal or a pipe that may be gone
 	return missed

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	_ "embed"
 	"encoding/base64"
@@ -75,11 +74,12 @@ type known struct {
 	Pods      netip.Prefix
 	Services  netip.Prefix
 	discovery []byte
+	download  []byte            // the script that installs Kubernetes; nil if the image has it
 	pki       map[string][]byte // path below /etc/kubernetes/pki
 }
 
-// addScripted adds the servers of a cluster that the script forms.
-func (b *bench) addScripted(ctx context.Context, r *rig.Rig) error {
+// addScripted adds the servers of a cluster that the script forms. Each downloads pins first.
+func (b *bench) addScripted(r *rig.Rig, pins []cluster.Pin) error {
 	pki, ca, err := authorities(filepath.Join(r.Dir(), "pki"))
 	if err != nil {
 		return err
@@ -89,6 +89,11 @@ func (b *bench) addScripted(ctx context.Context, r *rig.Rig) error {
 		return err
 	}
 	k := known{Token: token.Reveal(), Pods: rig.PodRange, Services: rig.ServiceRange, pki: pki}
+	if len(pins) > 0 {
+		if k.download, err = downloads(pins); err != nil {
+			return err
+		}
+	}
 	for i := range b.controlPlanes + b.workers {
 		k.Control, k.First, k.Name = i < b.controlPlanes, i == 0, fmt.Sprintf("cp%d", i+1)
 		if !k.Control {
@@ -174,6 +179,9 @@ func (k known) userData() ([]byte, error) {
 	add("/root/kubeadm.yaml", []byte(config.String()))
 	add("/root/discovery.conf", k.discovery)
 	add("/root/form.sh", []byte(script))
+	if k.download != nil {
+		add("/root/download.sh", k.download)
+	}
 	if k.Control {
 		for name, pem := range k.pki {
 			add("/etc/kubernetes/pki/"+name, pem)

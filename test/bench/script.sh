@@ -4,6 +4,7 @@
 # ready; what fails is reset and tried again.
 set -eu
 export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+if [ -e /root/download.sh ]; then sh /root/download.sh; fi
 echo 1 >/proc/sys/net/ipv4/ip_forward
 systemctl enable kubelet.service
 systemctl start containerd.service

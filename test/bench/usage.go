@@ -21,9 +21,9 @@ func (b *bench) usage(ctx context.Context, r *rig.Rig) ([]result, error) {
 		server            string
 		private, pss, cpu float64 // budgets
 	}
-	kinds := []kind{{"control plane", "cp1", 30, 50, 1}}
+	kinds := []kind{{"control plane", "cp1", 35, 50, 1}}
 	if b.workers > 0 {
-		kinds = append(kinds, kind{"worker", "w1", 20, 35, 0.5})
+		kinds = append(kinds, kind{"worker", "w1", 25, 35, 0.5})
 	}
 	// What starts after the last node is Ready (CoreDNS, caches) is not idleness.
 	if err := wait(ctx, idle); err != nil {

@@ -48,7 +48,7 @@ spec:
   discovery: [{{if .C.Ways}}{{.C.Ways}}{{else}}{static: [{{range $i, $a := .Discovery}}{{if $i}}, {{end}}"{{$a}}"{{end}}]}{{end}}]
 {{- if .C.AgentSHA256}}
   agent:
-    urls: ["{{.MetadataURL}}/files/bootstrap"]
+    urls: ["{{or .C.AgentURL (print .MetadataURL "/files/bootstrap")}}"]
     sha256: {amd64: "{{.C.AgentSHA256}}"}
 {{- end}}
 {{- if .C.Artifacts}}

@@ -39,6 +39,8 @@ type Cluster struct {
 	// AgentSHA256 has the servers fetch /files/bootstrap from the metadata service
 	// and pins it; empty: the agent is baked into the image.
 	AgentSHA256 string
+	// AgentURL is another place to fetch it from.
+	AgentURL string
 	// Artifacts is spec.artifacts, written as a mapping in one line; what it asks for
 	// is in the lock file LockFile of the rig.
 	Artifacts string

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/mustermetal/muster/test/rig/machine"
 )
@@ -60,7 +61,7 @@ func (r *Rig) KubectlCommand(args ...string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, lower := range r.state.Image.Lower {
+	for _, lower := range slices.Concat(r.state.Image.Lower, r.tools) {
 		kubectl := filepath.Join(lower, "usr/local/bin/kubectl")
 		if _, err := os.Stat(kubectl); err == nil {
 			return machine.InNetns(r.torName(), append([]string{kubectl, "--kubeconfig=" + conf, "--request-timeout=5s"}, args...)...), nil

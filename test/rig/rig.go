@@ -42,6 +42,8 @@ type Options struct {
 	// the upper layer of an overlay (ext4, xfs, tmpfs; no overlay).
 	Dir   string
 	Image Image
+	// Tools are more directories in which to look for usr/local/bin/kubectl, for images without it.
+	Tools []string
 	// Log gets a line for every change; nil: nothing.
 	Log *slog.Logger
 }
@@ -50,6 +52,7 @@ type Options struct {
 // from many goroutines.
 type Rig struct {
 	dir      string
+	tools    []string
 	log      *slog.Logger
 	metadata metadata.Store
 
@@ -80,6 +83,7 @@ func New(ctx context.Context, o Options) (*Rig, error) {
 		return nil, fmt.Errorf("making the rig's directory: %w", err)
 	}
 	r := newRig(dir, o.Log)
+	r.tools = o.Tools
 	r.state = state{Version: stateVersion, Name: o.Name, Image: o.Image}
 	if _, err := os.Stat(machine.NetnsPath(r.torName())); err == nil {
 		return nil, fmt.Errorf("network namespace %s exists: another rig is called %q, or one was lost; choose another name or remove it with ip netns del %s", r.torName(), o.Name, r.torName())

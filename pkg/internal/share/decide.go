@@ -74,6 +74,7 @@ type candidate struct {
 
 // situation is the input of the decision about one artifact.
 type situation struct {
+	self       string
 	size       int64
 	own        Offer
 	core       bool
@@ -100,9 +101,11 @@ func decide(s situation) (action, candidate) {
 		{copyFromPeer, func(c candidate) bool { return c.State == Verified && !c.busy }},
 		{waitForPeer, func(c candidate) bool { return c.State == Verified }},
 		{waitForPeer, func(c candidate) bool { return c.State == Downloading && (!downloading || s.overtakenBy(c)) }},
-		// Waiting only for higher ranks rules out cycles. A download in the core continues,
-		// because the peer is probably waiting for that download.
-		{waitForPeer, func(c candidate) bool { return c.State == Waiting && c.above && (!downloading || !s.core) }},
+		// Waiting only for higher ranks rules out cycles. The core polls the origin itself, and
+		// so ends duplicate downloads by the rule above.
+		{waitForPeer, func(c candidate) bool {
+			return c.State == Waiting && c.above && (!downloading || !s.core && c.Origin != "" && c.Origin != s.self)
+		}},
 	} {
 		for _, c := range s.candidates {
 			if !c.stalled() && rule.matches(c) {

@@ -9,10 +9,13 @@ import (
 
 func TestDecide(t *testing.T) {
 	peer := func(name string, state State, bytes int64, above bool, idle time.Duration) candidate {
-		return candidate{Peer: Peer{Inst: name}, Offer: Offer{state, bytes, millis(idle)}, above: above}
+		return candidate{Peer: Peer{Inst: name}, Offer: Offer{State: state, Bytes: bytes, IdleMillis: millis(idle)}, above: above}
 	}
 	busy := peer("busy", Verified, 0, true, 0)
 	busy.busy = true
+	parent := func(origin string) []candidate {
+		return []candidate{{Peer: Peer{Inst: "a"}, Offer: Offer{State: Waiting, Origin: origin}, above: true}}
+	}
 	waiting, halfway := Offer{State: Waiting}, Offer{State: Downloading, Bytes: 50}
 	for _, row := range []struct {
 		name       string
@@ -36,14 +39,15 @@ func TestDecide(t *testing.T) {
 		{"level with a higher rank", halfway, true, []candidate{peer("a", Downloading, 45, true, 0)}, waitForPeer, "a"},
 		{"level with a lower rank", halfway, true, []candidate{peer("a", Downloading, 55, false, 0)}, useMirror, ""},
 		{"far ahead of a higher rank", halfway, true, []candidate{peer("a", Downloading, 5, true, 0)}, useMirror, ""},
-		{"far ahead, but stalled", Offer{Downloading, 90, 11_000}, true, []candidate{peer("a", Downloading, 5, false, 0)}, waitForPeer, "a"},
+		{"far ahead, but stalled", Offer{State: Downloading, Bytes: 90, IdleMillis: 11_000}, true, []candidate{peer("a", Downloading, 5, false, 0)}, waitForPeer, "a"},
 		{"far behind a lower rank", halfway, true, []candidate{peer("a", Downloading, 95, false, 0)}, waitForPeer, "a"},
 		{"a higher rank is waiting for this download", halfway, true, []candidate{peer("a", Waiting, 0, true, 0)}, useMirror, ""},
-		{"a parent cannot be waiting for this download", halfway, false, []candidate{peer("a", Waiting, 0, true, 0)}, waitForPeer, "a"},
+		{"a parent is waiting for another download", halfway, false, parent("other"), waitForPeer, "a"},
+		{"a parent is waiting for this download", halfway, false, parent("self"), useMirror, ""},
 		{"an unknown state", waiting, true, []candidate{peer("a", "unpacking", 0, true, 0)}, useMirror, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			action, c := decide(situation{size: 100, own: row.own, core: row.core, candidates: row.candidates})
+			action, c := decide(situation{self: "self", size: 100, own: row.own, core: row.core, candidates: row.candidates})
 			if action != row.action || c.Inst != row.peer {
 				t.Errorf("got action %d with %q, want %d with %q", action, c.Inst, row.action, row.peer)
 			}

@@ -103,6 +103,9 @@ func (f *fetcher) next() step {
 	defer f.mu.Unlock()
 	own := f.wanted[f.SHA256]
 	action, c := decide(f.situation(f.Artifact))
+	if own.Origin = c.Origin; c.State == Downloading {
+		own.Origin = c.Inst
+	}
 	switch {
 	case action != useMirror:
 		own.State = Waiting

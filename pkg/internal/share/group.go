@@ -19,6 +19,7 @@ const (
 	settleTime = 2 * time.Second
 	// answerLife is how long the answer of a peer that is no longer polled is remembered.
 	answerLife = 30 * time.Second
+	maxOrigins = 2
 )
 
 // Network connects a Group to the other servers.
@@ -150,7 +151,7 @@ func (g *Group) poll(ctx context.Context) {
 }
 
 // choose updates the neighbours, and returns the servers to poll in this round: at most
-// 2*coreSize. The caller holds g.mu.
+// 2*coreSize+maxOrigins. The caller holds g.mu.
 func (g *Group) choose() []ranked {
 	if g.network == nil {
 		return nil
@@ -166,7 +167,9 @@ func (g *Group) choose() []ranked {
 	// Unhelpful neighbours are replaced, but still polled: they may only be starting up.
 	usual, _ := neighbours(g.self, possible)
 	replacements, core := neighbours(g.self, helpful)
+	previous := g.polled
 	g.polled, g.core = slices.Concat(usual, replacements), core
+	g.followOrigins(previous)
 	slices.SortFunc(g.polled, ranked.compare)
 	g.polled = slices.Compact(g.polled)
 	if len(possible) <= len(g.polled) {
@@ -175,6 +178,30 @@ func (g *Group) choose() []ranked {
 	// One random server finds copies outside the tree, such as those of a few servers that
 	// booted long before the rest.
 	return append(slices.Clone(g.polled), possible[rand.IntN(len(possible))])
+}
+
+// followOrigins makes the core poll the servers whose downloads it and its neighbours depend on.
+// Those fall out of the core when enough servers with higher ranks boot during the download.
+// The caller holds g.mu.
+func (g *Group) followOrigins(neighbours []ranked) {
+	if !g.core {
+		return
+	}
+	origins := map[string]bool{}
+	for sum, own := range g.wanted {
+		origins[own.Origin] = true
+		for _, p := range neighbours {
+			origins[g.state(p.Peer).offers[sum].Origin] = true
+		}
+	}
+	followed := 0
+	for _, p := range g.ranking {
+		if origins[p.Inst] && followed < maxOrigins {
+			if followed++; !slices.Contains(g.polled, p) {
+				g.polled = append(g.polled, p)
+			}
+		}
+	}
 }
 
 // unhelpful reports whether a peer is known to be of no use at the moment.
@@ -217,10 +244,14 @@ func (g *Group) ask(ctx context.Context, network *Network, p Peer, state *peerSt
 			offers[sum] = offer
 		}
 	}
-	if state.asked.Before(g.began) || !maps.EqualFunc(offers, state.offers, func(a, b Offer) bool { return a.State == b.State }) {
+	first := state.asked.Before(g.began)
+	if first || !maps.EqualFunc(offers, state.offers, func(a, b Offer) bool { return a.State == b.State }) {
 		g.notify()
 	}
 	state.asked, state.failed, state.offers = asked, err != nil, offers
+	if first { // so that settled waits for the origin's answer too
+		g.followOrigins(g.polled)
+	}
 }
 
 // notify wakes every artifact's goroutine. The caller holds g.mu.
@@ -246,7 +277,7 @@ func (g *Group) settled() bool {
 
 // situation collects what is known about an artifact. The caller holds g.mu.
 func (g *Group) situation(a Artifact) situation {
-	s := situation{size: a.Size, own: g.offer(a.SHA256), core: g.core}
+	s := situation{self: g.self.Inst, size: a.Size, own: g.offer(a.SHA256), core: g.core}
 	now := time.Now()
 	add := func(p Peer, state *peerState, above bool) {
 		if offer, ok := state.offers[a.SHA256]; ok && now.After(state.bannedUntil) {

@@ -251,7 +251,7 @@ func TestGroups(t *testing.T) {
 		{"minutes apart, the first rank last", 5, 5, func(i int, s *server) { s.boots = time.Duration(4-i) * 3 * time.Minute }, 1, oneCopy + 3*second},
 		{"slow discovery", 5, 5, func(_ int, s *server) { s.appears = 6 * second }, 1.3, oneCopy + 12*second},
 		{"the downloading server dies", 5, 5, first(func(s *server) { s.dies = 10 * second }), 1.45, oneCopy + 22*second},
-		{"a server dies while it is sending", 5, 5, first(func(s *server) { s.dies = 17500 * time.Millisecond }), 1.8, 2*oneCopy + 25*second},
+		{"a server dies while it is sending", 5, 5, first(func(s *server) { s.dies = 17500 * time.Millisecond }), 2, 2*oneCopy + 25*second},
 		{"the download slows to a trickle", 5, 5, first(func(s *server) { s.stalls = 5 * second }), 1.25, oneCopy + 25*second},
 		{"the first rank cannot reach the mirror", 5, 5, first(func(s *server) { s.noMirror = true }), 1.05, oneCopy + 12*second},
 		{"only the last rank can reach the mirror", 5, 5, func(i int, s *server) { s.noMirror = i < 4 }, 1.05, oneCopy + 15*second},
@@ -260,7 +260,7 @@ func TestGroups(t *testing.T) {
 		{"two architectures", 6, 6, func(i int, s *server) { s.arch = []string{"arm64", "amd64"}[i%2] }, 2, 2*oneCopy + 6*second},
 		{"a firewall drops all calls", 3, 3, func(_ int, s *server) { s.drops = true }, 3, 3*oneCopy + 4*second},
 		{"30 at once", 30, 30, func(int, *server) {}, 1, oneCopy + 30*second},
-		{"30 over a minute, the first rank last", 30, 30, func(i int, s *server) { s.boots = time.Duration(29-i) * 2 * second }, 2, oneCopy + 40*second},
+		{"30 over a minute, the first rank last", 30, 30, func(i int, s *server) { s.boots = time.Duration(29-i) * 2 * second }, 1.3, oneCopy + 30*second},
 		{"30 in random order", 30, 30, func(i int, s *server) { s.boots = time.Duration((i*7+29)%30) * 2 * second }, 1.5, oneCopy + 30*second},
 		{"30 of two architectures", 30, 30, func(i int, s *server) { s.arch = []string{"arm64", "amd64"}[i%2] }, 2.3, 2*oneCopy + 30*second},
 		{"30 and the downloading server dies", 30, 30, first(func(s *server) { s.dies = 10 * second }), 1.6, oneCopy + 50*second},
@@ -281,7 +281,7 @@ func TestGroups(t *testing.T) {
 				var mostSent, mostPolled int64
 				for i, s := range site.servers {
 					slowest, mostSent, mostPolled = max(slowest, s.took), max(mostSent, s.uplink.sent.Load()), max(mostPolled, s.polled.Load())
-					if rounds := int64(s.took/pollInterval) + 1; s.took > 0 && s.polls.Load() > 2*coreSize*rounds {
+					if rounds := int64(s.took/pollInterval) + 1; s.took > 0 && s.polls.Load() > (2*coreSize+maxOrigins)*rounds {
 						t.Errorf("server %d made %d calls in %s", i, s.polls.Load(), s.took)
 					}
 				}

@@ -41,6 +41,8 @@ type Offer struct {
 	// Downloading, otherwise of any of its transfers or of a server that it is waiting for. Unlike
 	// a counter, an age cannot be kept fresh by two servers that wait for each other.
 	IdleMillis uint32 `json:"idleMillis,omitempty"`
+	// Origin is the instance whose download a Waiting server depends on, if it knows one.
+	Origin string `json:"origin,omitempty"`
 }
 
 func millis(d time.Duration) uint32 { return uint32(min(d.Milliseconds(), math.MaxUint32)) }

@@ -21,8 +21,8 @@ import (
 	"github.com/mustermetal/muster/test/rig/machine"
 )
 
-// barePatience allows for five copies of everything at the mirror's rate.
-const barePatience = 30 * time.Minute
+// bareTimeout allows for five copies of everything at the mirror's rate.
+const bareTimeout = 30 * time.Minute
 
 // site is the content of the mirror, and the cluster that pins it.
 type site struct {
@@ -78,7 +78,7 @@ func (b *bench) formBare(ctx context.Context, s site, c contender) (took time.Du
 		}
 		return add(ctx, r)
 	}
-	c.name, c.patience = c.name+"-bare", barePatience
+	c.name, c.timeout = c.name+"-bare", bareTimeout
 	c.image = rig.Image{Lower: b.image.Lower[len(b.image.Lower)-1:]} // Debian
 	took, err = b.cluster(ctx, c)
 	return took, float64(m.sent.Load()) / float64(s.size), err

@@ -31,7 +31,7 @@ func (b *bench) formation(ctx context.Context) ([]result, error) {
 	var usage []result
 	image := rig.Image(b.image)
 	for pair := range b.pairs {
-		agents, err := b.cluster(ctx, contender{name: "agents", image: image, patience: patience, add: func(ctx context.Context, r *rig.Rig) error {
+		agents, err := b.cluster(ctx, contender{name: "agents", image: image, timeout: patience, add: func(ctx context.Context, r *rig.Rig) error {
 			_, err := r.AddCluster(ctx, b.userdata, b.spec())
 			return err
 		}, after: func(ctx context.Context, r *rig.Rig, f formed) error {
@@ -49,7 +49,7 @@ func (b *bench) formation(ctx context.Context) ([]result, error) {
 		if err != nil {
 			return nil, err
 		}
-		script, err := b.cluster(ctx, contender{name: "script", scripted: true, image: image, patience: patience, add: func(_ context.Context, r *rig.Rig) error { return b.addScripted(r, nil) }})
+		script, err := b.cluster(ctx, contender{name: "script", scripted: true, image: image, timeout: patience, add: func(_ context.Context, r *rig.Rig) error { return b.addScripted(r, nil) }})
 		if err != nil {
 			return nil, err
 		}
@@ -103,7 +103,7 @@ type contender struct {
 	name     string
 	scripted bool // has no load balancer
 	image    rig.Image
-	patience time.Duration
+	timeout  time.Duration
 	add      func(context.Context, *rig.Rig) error         // adds the servers
 	after    func(context.Context, *rig.Rig, formed) error // optional; inspects the formed cluster
 }
@@ -112,7 +112,7 @@ type contender struct {
 // answered through the router. It fails unless all nodes become Ready too.
 func (b *bench) cluster(ctx context.Context, c contender) (served time.Duration, err error) {
 	name := c.name
-	ctx, cancel := context.WithTimeoutCause(ctx, c.patience, fmt.Errorf("the cluster of the %s is not formed after %v", name, c.patience))
+	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("the cluster of the %s is not formed after %v", name, c.timeout))
 	defer cancel()
 	if err := rig.Destroy(ctx, b.dir, nil); err != nil {
 		return 0, err

@@ -22,6 +22,10 @@ networking: {podSubnet: {{.Pods}}, serviceSubnet: {{.Services}}}
 apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
 failCgroupV1: false
+# As for the agents: images are on the host's disk, which others may have filled.
+imageGCHighThresholdPercent: 100
+evictionHard: {imagefs.available: 1Gi}
+mergeDefaultEvictionSettings: true
 ---
 apiVersion: kubeproxy.config.k8s.io/v1alpha1
 kind: KubeProxyConfiguration

@@ -25,6 +25,7 @@ iptables                  iptables               tests run the start hook of fla
 openssl                   openssl                tests compare certificates with another implementation
 curl                      curl                   tests run the fetch script with curl
 wget                      wget                   tests run the fetch script with wget
+tinyproxy                 tinyproxy-bin          tests download through a real proxy
 systemd-analyze           systemd                tests verify the systemd units
 cloud-init                cloud-init             tests validate and run user-data
 shellcheck                shellcheck             tests lint user-data in script format
@@ -41,6 +42,7 @@ ip                        iproute2               connects the test servers throu
 bird                      bird2                  runs the top-of-rack routers
 systemd-nspawn            systemd-container      runs the test servers
 ssh                       openssh-client         logs in to the test servers
+tinyproxy                 tinyproxy-bin          runs the proxy of the test servers
 mkfs.ext4                 e2fsprogs              formats the test server disks
 swtpm                     swtpm                  emulates TPMs for the test servers
 mount                     mount                  mounts the test server disks

@@ -248,6 +248,9 @@ func (r *renderFlags) load(ctx context.Context, s cli.Streams) (cluster.Cluster,
 			return c, cli.Exit(cli.Data, fmt.Errorf("add-on %s in %s is %s, a placeholder for redacted manifests: restore the original manifests", a.Name, r.file, cluster.Hidden))
 		}
 	}
+	if key := c.Spec.RedactedPassword(); key != "" {
+		return c, cli.Exit(cli.Data, fmt.Errorf("%s in %s contains %s, a placeholder for a redacted value: restore the original credentials", key, r.file, cluster.Hidden))
+	}
 	if key := c.Spec.Upkeep.Snapshots.S3.SecretAccessKey; key == cluster.Hidden {
 		return c, cli.Exit(cli.Data, fmt.Errorf("the secretAccessKey in %s is %s, a placeholder for a redacted value: restore the original key", r.file, cluster.Hidden))
 	} else if key != "" {

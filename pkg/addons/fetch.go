@@ -22,6 +22,11 @@ const (
 // Fetch gets the manifests of an add-on: from the cluster file, from the image, or
 // from a URL, and then only with the right sha256.
 func Fetch(ctx context.Context, a cluster.Addon) ([]byte, error) {
+	return FetchWith(ctx, http.DefaultClient, a)
+}
+
+// FetchWith is Fetch with another HTTP client.
+func FetchWith(ctx context.Context, client *http.Client, a cluster.Addon) ([]byte, error) {
 	switch {
 	case a.Inline != "":
 		return []byte(a.Inline), nil
@@ -38,7 +43,7 @@ func Fetch(ctx context.Context, a cluster.Addon) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := http.DefaultClient.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}

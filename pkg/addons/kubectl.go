@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -98,6 +99,7 @@ func (k Kubectl) run(ctx context.Context, stdin []byte, args ...string) (string,
 		base = append(base, "--request-timeout="+requestTimeout)
 	}
 	cmd := exec.CommandContext(ctx, k.Program, append(base, args...)...)
+	cmd.Env = slices.DeleteFunc(cmd.Environ(), isProxyVariable) // the unit may have a proxy for downloads
 	cmd.Stdin = bytes.NewReader(stdin)
 	cmd.WaitDelay = time.Second
 	var out, said bytes.Buffer
@@ -114,6 +116,11 @@ func (k Kubectl) run(ctx context.Context, stdin []byte, args ...string) (string,
 		err = errors.New(text)
 	}
 	return "", fmt.Errorf("kubectl %s: %w", args[0], err)
+}
+
+func isProxyVariable(pair string) bool {
+	key, _, _ := strings.Cut(pair, "=")
+	return strings.HasSuffix(strings.ToLower(key), "_proxy")
 }
 
 // lastWords are the last lines that kubectl printed, on one line: the first ones of

@@ -115,3 +115,17 @@ func TestKubectlNamesObjects(t *testing.T) {
 		t.Errorf("deleted (-want +got):\n%s", diff)
 	}
 }
+
+func TestKubectlGetsNoProxy(t *testing.T) {
+	for _, key := range []string{"HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "ALL_PROXY"} {
+		t.Setenv(key, "http://proxy.corp.test:3128")
+	}
+	t.Setenv("KUBECTL_TEST", "kept")
+	program := filepath.Join(t.TempDir(), "kubectl")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$HTTPS_PROXY$https_proxy$HTTP_PROXY$ALL_PROXY$KUBECTL_TEST\"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := (Kubectl{Program: program}).run(t.Context(), nil, "get"); err != nil || out != "kept\n" {
+		t.Errorf("kubectl's environment has %q (%v), expected no proxy", out, err)
+	}
+}

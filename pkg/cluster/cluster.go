@@ -240,8 +240,8 @@ type Kubernetes struct {
 	CertSANs []string `yaml:"certSANs,omitempty" example:"[api.example.net]"`
 	// ImageRepository is the repository to pull Kubernetes images from instead of registry.k8s.io.
 	// Preloaded images must also use this prefix. The CoreDNS image must be named coredns, not
-	// coredns/coredns. flannel images are still pulled from ghcr.io, or from the mirror in
-	// /etc/containerd/certs.d/ghcr.io/hosts.toml.
+	// coredns/coredns. flannel images are still pulled from ghcr.io, or from its mirrors in
+	// spec.registries.
 	ImageRepository   string      `yaml:"imageRepository,omitempty" example:"mirror.example.net/k8s"`
 	APIServer         Component   `yaml:"apiServer,omitempty"`
 	ControllerManager Component   `yaml:"controllerManager,omitempty"`

@@ -64,6 +64,7 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		v.locked(server, beside.Lock != nil || beside.noLock)
 		v.programs(server || beside.noLock && beside.Read == nil)
 		v.addons(beside.Read)
+		v.outbound(beside.Read)
 		v.hasImages(beside.Lock)
 		if !beside.Formed { // its kubelets have the flag, or not, whatever the file says
 			v.cloud()

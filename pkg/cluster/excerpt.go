@@ -103,7 +103,8 @@ var (
 	secretBlock = regexp.MustCompile(secretWord + `[|>]?[-+0-9]*\s*$`) // the secret begins in the next line
 	userInfo    = regexp.MustCompile(`://([^/@\s]*:[^/@\s]*)@`)
 	ageIdentity = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(\S+)`)
-	secrets     = []*regexp.Regexp{secretValue, userInfo, ageIdentity, privateKey}
+	proxyUser   = regexp.MustCompile(`\bhttps?(?:["']\s*:|:\s)\s*["']?(?:\w+://)?(\S.*)@`) // also in an invalid URL
+	secrets     = []*regexp.Regexp{secretValue, proxyUser, userInfo, ageIdentity, privateKey}
 	secretStart = regexp.MustCompile(`^["']?([^\s"',\]}]{10,})`) // a shorter word may be one of the message's own
 	visible     = regexp.MustCompile(`\S`)
 )

@@ -23,7 +23,30 @@ var secretName = regexp.MustCompile(`(?i)(secret|password|passwd|token|auth)$`)
 func Redacted(c Cluster) Cluster {
 	c = hide(reflect.ValueOf(c)).Interface().(Cluster)
 	c.Secret, c.AcceptSecret, c.APIToken = "", "", ""
+	c.Spec.Proxy.HTTP, c.Spec.Proxy.HTTPS = hideUserInfo(c.Spec.Proxy.HTTP), hideUserInfo(c.Spec.Proxy.HTTPS)
 	return c
+}
+
+// urlCredentials also matches in a URL that is invalid because its password is not percent-encoded.
+var urlCredentials = regexp.MustCompile(`(?s)^(\w+://)?.*@`)
+
+// hideUserInfo hides the user name too, because some proxies take a token there.
+func hideUserInfo(address string) string {
+	return urlCredentials.ReplaceAllString(address, "${1}"+Hidden+"@")
+}
+
+// RedactedPassword returns the key of a proxy or registry password that is only the placeholder
+// from a printed cluster file, or "" if there is none.
+func (s Spec) RedactedPassword() string {
+	if strings.Contains(s.Proxy.HTTP+s.Proxy.HTTPS, "://"+Hidden+"@") {
+		return "spec.proxy"
+	}
+	for i, r := range s.Registries {
+		if r.Password == Hidden {
+			return index("spec.registries", i) + ".password"
+		}
+	}
+	return ""
 }
 
 // Line writes a value of a cluster file on one line for people to look at, with
@@ -155,8 +178,20 @@ func hideValues(v any) any {
 
 // Secrets are the texts of a cluster that Shown hides.
 func Secrets(c Cluster) (secrets []string) {
-	shown := texts(reflect.ValueOf(Shown(c)))
-	return slices.DeleteFunc(texts(reflect.ValueOf(c)), func(text string) bool { return text == "" || slices.Contains(shown, text) })
+	shown, all := texts(reflect.ValueOf(Shown(c))), texts(reflect.ValueOf(c))
+	// Programs also write credentials on their own, or as the user:password of Basic authentication.
+	for _, address := range []string{c.Spec.Proxy.HTTP, c.Spec.Proxy.HTTPS} {
+		if u, err := url.Parse(address); err == nil && u.User != nil {
+			password, _ := u.User.Password()
+			all = append(all, password, u.User.String(), u.User.Username()+":"+password)
+		}
+	}
+	for _, r := range c.Spec.Registries {
+		if r.Password != "" {
+			all = append(all, r.Username+":"+r.Password.Reveal())
+		}
+	}
+	return slices.DeleteFunc(all, func(text string) bool { return text == "" || slices.Contains(shown, text) })
 }
 
 func texts(v reflect.Value) (all []string) {

@@ -94,7 +94,7 @@ func (v *validator) mirrors(at string, settings map[string]any) bool {
 	if path, given := registry["config_path"]; len(mirrors) == 0 || given && path == "" && strings.HasSuffix(at, criImages) {
 		return false
 	}
-	const hint = "add a hosts.toml for each registry to /etc/containerd/certs.d in the server image, or use " + criImages + ": {registry: {config_path: \"\", mirrors: …}}"
+	const hint = "use spec.registries, or " + criImages + ": {registry: {config_path: \"\", mirrors: …}}"
 	if strings.HasSuffix(at, criImages) {
 		v.errorf(at+".registry.mirrors", hint, "containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so image pulls would fail on every server")
 	} else {

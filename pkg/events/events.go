@@ -20,6 +20,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/egress"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -44,6 +46,7 @@ type Events struct {
 // listener is one URL with what it has not heard yet.
 type listener struct {
 	what       string // for the log
+	client     *http.Client
 	mu         sync.Mutex
 	url        string
 	lastLogged time.Time // when its failure was logged last
@@ -60,14 +63,22 @@ func New(webhook string, userState bool, log *slog.Logger) *Events {
 		// A listener that moved has to be told so; what is posted goes where it was meant to.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
-	e.platform = listener{what: "user_state", more: make(chan struct{}, 1)}
-	e.webhook = listener{what: "webhook", url: webhook, more: make(chan struct{}, 1)}
+	e.platform = listener{what: "user_state", client: e.client, more: make(chan struct{}, 1)}
+	e.webhook = listener{what: "webhook", client: e.client, url: webhook, more: make(chan struct{}, 1)}
 	if userState {
 		e.listeners = append(e.listeners, &e.platform)
 	}
 	if webhook != "" {
 		e.listeners = append(e.listeners, &e.webhook)
 	}
+	return e
+}
+
+// For is New for a cluster. Only the webhook uses spec.proxy and spec.trust: like a metadata
+// service, the platform identifies a server by its address.
+func For(spec cluster.Spec, log *slog.Logger) *Events {
+	e := New(spec.Report.Webhook, spec.Report.TellsPlatform(), log)
+	e.webhook.client = egress.Client(spec, e.client)
 	return e
 }
 
@@ -118,7 +129,7 @@ func (e *Events) serve(ctx context.Context, l *listener) {
 			}
 			continue
 		}
-		if err := e.send(ctx, to, n); ctx.Err() != nil {
+		if err := l.send(ctx, to, n); ctx.Err() != nil {
 			return
 		} else if err != nil {
 			l.logFailure(ctx, e.log, n, err)
@@ -152,14 +163,14 @@ func (l *listener) logFailure(ctx context.Context, log *slog.Logger, n member.No
 }
 
 // send makes the attempts for one notice.
-func (e *Events) send(ctx context.Context, to string, n member.Notice) error {
+func (l *listener) send(ctx context.Context, to string, n member.Notice) error {
 	body, err := json.Marshal(n)
 	if err != nil {
 		return fmt.Errorf("encoding an event: %w", err)
 	}
 	wait := pause
 	for try := 1; ; try++ {
-		if err = e.post(ctx, to, body); err == nil || try == attempts {
+		if err = l.post(ctx, to, body); err == nil || try == attempts {
 			return err
 		}
 		t := time.NewTimer(wait)
@@ -175,7 +186,7 @@ func (e *Events) send(ctx context.Context, to string, n member.Notice) error {
 
 // post sends once. Its errors show the host only: the path of a webhook is often a
 // secret.
-func (e *Events) post(ctx context.Context, to string, body []byte) error {
+func (l *listener) post(ctx context.Context, to string, body []byte) error {
 	u, err := url.Parse(to)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return errors.New("invalid URL: must be an http or https URL")
@@ -185,7 +196,7 @@ func (e *Events) post(ctx context.Context, to string, body []byte) error {
 		return fmt.Errorf("posting to %s: invalid URL", u.Host)
 	}
 	request.Header.Set("Content-Type", "application/json")
-	response, err := e.client.Do(request)
+	response, err := l.client.Do(request)
 	if err != nil {
 		var told *url.Error // its text has the whole URL
 		if errors.As(err, &told) {

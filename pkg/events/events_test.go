@@ -195,7 +195,7 @@ func TestWire(t *testing.T) {
 	}))
 	defer server.Close()
 	e := New("", true, slog.New(slog.DiscardHandler))
-	err := e.post(t.Context(), server.URL+"/events", []byte(`{"state":"running","code":1002,"message":"k8s/cp1: roll-call"}`))
+	err := e.webhook.post(t.Context(), server.URL+"/events", []byte(`{"state":"running","code":1002,"message":"k8s/cp1: roll-call"}`))
 	if err == nil || !strings.Contains(err.Error(), "returned 307 Temporary Redirect") {
 		t.Errorf("it ends with %v", err)
 	}
@@ -208,7 +208,7 @@ func TestWire(t *testing.T) {
 	default:
 	}
 	for _, bad := range []string{"", "ftp://x/y", "http:///x", "file:///etc/passwd", "http://a b/"} {
-		if err := e.post(t.Context(), bad, nil); err == nil {
+		if err := e.webhook.post(t.Context(), bad, nil); err == nil {
 			t.Errorf("posted to %q", bad)
 		}
 	}

@@ -17,6 +17,9 @@ import (
 const (
 	containerdConfig = "/etc/containerd/config.toml"
 	registries       = "/etc/containerd/certs.d" // mirrors and their CAs, one directory a registry
+	// restartPending exists until containerd has been restarted with changed files, so that the
+	// restart still happens if the agent is interrupted after writing them.
+	restartPending = layout.Run + "/containerd-restart"
 )
 
 // ContainerdConfig is containerd's whole configuration (version 3, containerd 2.2
@@ -80,16 +83,32 @@ func (h *Host) startContainerd(ctx context.Context, sandbox string) error {
 	if err != nil {
 		return err
 	}
-	changed, err := h.put(containerdConfig, config)
-	if err != nil {
+	if err := h.writeRegistries(); err != nil {
 		return err
 	}
-	if changed {
-		// Containers outlive a restart: the unit ends the daemon only.
-		if err := h.Units.Restart(ctx, layout.UnitContainerd); err != nil {
+	// containerd reads these files only when it starts. spec.containerd.extra can hold passwords.
+	for _, f := range []configFile{
+		{containerdConfig, string(config), 0o600},
+		{layout.ProxyEnv, h.Cluster.Spec.ProxyEnvFile(), 0o600},
+		{layout.TrustedCAs, h.Cluster.Spec.Trust.PEM(), 0o644},
+	} {
+		if !h.hasContent(f) {
+			if err := h.syncFile(configFile{restartPending, "\n", 0o600}); err != nil {
+				return err
+			}
+		}
+		if err := h.syncFile(f); err != nil {
 			return err
 		}
-	} else if err := h.Units.Start(ctx, layout.UnitContainerd); err != nil {
+	}
+	start := h.Units.Start
+	if h.exists(restartPending) {
+		start = h.Units.Restart // containers keep running: the unit stops only the daemon
+	}
+	if err := start(ctx, layout.UnitContainerd); err != nil {
+		return err
+	}
+	if err := h.syncFile(configFile{path: restartPending}); err != nil {
 		return err
 	}
 	if err := h.waitSocket(ctx); err != nil {

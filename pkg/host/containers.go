@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/egress"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -85,16 +86,16 @@ func (c Containers) Etcdutl(ctx context.Context, image, database string, args ..
 		"--mount", "type=bind,options=rbind:rw,dst=" + layout.EtcdData + ",src=" + layout.EtcdData, image, name, "etcdutl"}, args...)...)
 }
 
-// pull asks the kubelet's side of containerd, which knows passwords of registries, too; an
-// image of the server need not have crictl.
+// pull prefers crictl, which also uses credentials from spec.containerd.extra, but the server may
+// not have it. With either program the daemon downloads the image, so neither needs spec.proxy.
 func (c Containers) pull(ctx context.Context, image string) error {
 	crictl, socket := c.Prefix.Bin()+"/crictl", "unix://"+filepath.Join(c.Root, layout.Containerd)
 	if _, err := os.Stat(filepath.Join(c.Root, crictl)); err == nil {
 		_, err := c.Run(ctx, crictl, "--runtime-endpoint", socket, "--image-endpoint", socket, "pull", image)
-		return err
+		return egress.ExplainPull(err)
 	}
 	_, err := c.ctr(ctx, "images", "pull", "--hosts-dir", registries, image)
-	return err
+	return egress.ExplainPull(err)
 }
 
 // running is the id of the container that runs; the kubelet keeps an ended one beside it.

@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/egress"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -261,7 +262,7 @@ func (k *Kubeadm) start(ctx context.Context, r run) error {
 	}
 	defer beside.Wait()
 	defer end()
-	return k.Units.Start(ctx, r.unit)
+	return egress.ExplainPull(k.Units.Start(ctx, r.unit))
 }
 
 // clear makes room for a run: it removes what an unfinished one left, or brings

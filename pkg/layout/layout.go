@@ -10,6 +10,8 @@ import "strings"
 const (
 	ClusterFile = "/etc/muster/cluster.yaml" // 0600, the spec as rendered, with the secret
 	FetchEnv    = "/etc/muster/fetch.env"    // URLs and sha256 of the agent
+	ProxyEnv    = "/etc/muster/proxy.env"    // 0600, spec.proxy for muster-fetch and containerd
+	TrustedCAs  = "/etc/muster/ca.d/ca.pem"  // spec.trust, for the same two
 	UnitDir     = "/etc/systemd/system"
 
 	// PodScopes is the drop-in of every container's scope.

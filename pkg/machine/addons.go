@@ -28,6 +28,7 @@ type addOns struct {
 func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report func([]member.AddonStatus, error)) error {
 	var before []member.AddonStatus
 	a.spec.Artifacts = a.kubernetes.Cluster.Spec.Artifacts // mirrors are in no revision
+	a.spec.Proxy, a.spec.Trust = a.kubernetes.Cluster.Spec.Proxy, a.kubernetes.Cluster.Spec.Trust
 	todo := turns(a.spec, a.kubernetes.Cluster.Lock, a.list)
 	for i, t := range todo {
 		var after []member.AddonStatus
@@ -75,7 +76,7 @@ type fetchAddon = func(context.Context, cluster.Addon) ([]byte, error)
 // cluster file lacks podNetwork, or whose agent does not know it, must not take away the
 // network of all pods.
 func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon) []turn {
-	own := turn{configMap: addons.ConfigMap, list: list, fetch: addons.Fetch}
+	own := turn{configMap: addons.ConfigMap, list: list, fetch: addonFetcher(spec)}
 	if _, ours := podnetwork.Addon(spec); !ours {
 		return []turn{own}
 	}
@@ -100,7 +101,7 @@ func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon) []turn {
 func fetchCalico(ctx context.Context, g podnetwork.Generation, a cluster.Addon, spec cluster.Spec, lock []cluster.Pin) ([]byte, error) {
 	var errs []error
 	for _, a.URL = range spec.CalicoManifest() {
-		published, err := addons.Fetch(ctx, a)
+		published, err := addonFetcher(spec)(ctx, a)
 		if err == nil {
 			return g.Calico(published, spec, lock)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/egress"
 	"github.com/mustermetal/muster/pkg/internal/share"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/rpc"
@@ -41,7 +42,7 @@ type artifacts struct {
 
 func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
 	a := &artifacts{joining: c.Spec.Join.CA != "", linked: make(chan struct{})}
-	mirrors := toMirrors()
+	mirrors := egress.Client(c.Spec, toMirrors())
 	in := func(dir string) *artifact.Store {
 		return &artifact.Store{Dir: dir, Baked: ownPrefix().BakedArtifacts(), Arch: runtime.GOARCH, Peers: a.peers, Free: host.Free, Now: time.Now, Log: log, HTTP: mirrors}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/durable"
+	"github.com/mustermetal/muster/pkg/internal/egress"
 	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -32,7 +33,7 @@ func newSnapshots(k *kubeadm.Kubeadm, have *artifacts) snapshots {
 	etcd := kubeadm.EtcdData{Kubeadm: k}
 	return snapshots{
 		Saver:  snapshot.Saver{Store: store, Etcd: etcd, Key: snapshotKey, Recipients: spec.Recipients, Now: time.Now, Root: "/"},
-		Bucket: snapshot.Bucket{S3: spec.S3, Folder: k.Cluster.Metadata.Name, From: store, HTTP: snapshot.NewS3Client(spec.S3.CA), Secrets: &kubeadm.SecretReader{Kubeadm: k}},
+		Bucket: snapshot.Bucket{S3: spec.S3, Folder: k.Cluster.Metadata.Name, From: store, HTTP: egress.Client(k.Cluster.Spec, snapshot.NewS3Client(spec.S3.CA)), Secrets: &kubeadm.SecretReader{Kubeadm: k}},
 		peers:  have,
 		etcd:   etcd,
 	}

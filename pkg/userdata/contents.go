@@ -80,6 +80,7 @@ func newContents(c cluster.Cluster, p layout.Prefix, text map[string]string) (Co
 		},
 		Enable: []string{layout.UnitFetch, layout.UnitAgent},
 	}
+	out.Files = append(out.Files, proxyFiles(c.Spec)...)
 	for _, name := range out.Enable {
 		out.Files = append(out.Files, File{unitPath(name), 0o644, text[name]})
 	}

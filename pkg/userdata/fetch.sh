@@ -61,13 +61,20 @@ if [ -z "$MUSTER_URLS" ]; then
 	exit 78
 fi
 
+# The user-data includes fetch-proxy.sh if there is a proxy or a CA. It overrides these.
+curl=curl wget=wget
+remedy() { :; }
+! [ -r /etc/muster/fetch-proxy.sh ] || . /etc/muster/fetch-proxy.sh
+
 # get URL: begins or resumes $part; what the tool says is in $said.
 get() {
 	if command -v curl >/dev/null; then
-		# Slow lines are fine, dead ones are not: under 1 kB/s for 30 s ends it.
-		said=$(curl -fsSL -C - --connect-timeout 10 --speed-limit 1000 --speed-time 30 -o "$part" "$1" 2>&1)
+		# A range of the compressed transfer would not continue the decompressed $part.
+		case $(curl -V) in *libz*) [ -s "$part" ] || set -- --compressed "$1" ;; esac
+		# Slow lines are fine, dead ones are not: under 1 kB/s for a while ends it.
+		said=$($curl -fsSL -C - --connect-timeout "$wait" --speed-limit 1000 --speed-time $((wait + 7)) -o "$part" "$@" 2>&1)
 	elif command -v wget >/dev/null; then
-		said=$(wget -nv -c -t 1 -T 30 -O "$part" "$1" 2>&1)
+		said=$($wget -nv -c -t 1 -T "$wait" -O "$part" "$1" 2>&1)
 	else
 		said="neither curl nor wget is installed"
 		return 1
@@ -89,7 +96,8 @@ verify() {
 	exit 0
 }
 
-for url in $MUSTER_URLS; do
+# A mirror that is gone must not delay the next one, so the first round has a short timeout.
+for wait in 3 25; do for url in $MUSTER_URLS; do
 	url=$(echo "$url" | sed "s/ARCH/$arch/g")
 	before=$(size "$part")
 	if [ "$before" -gt 0 ]; then
@@ -109,7 +117,7 @@ for url in $MUSTER_URLS; do
 	if get "$url"; then
 		verify "$url" || rm -f "$part"
 	fi
-	say "$url: $said"
-done
+	say "$url: $said$(remedy)"
+done; done
 say "no mirror has the agent with sha256 $want; retrying"
 exit 1

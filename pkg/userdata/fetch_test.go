@@ -22,7 +22,8 @@ import (
 // server is a directory that stands for a server on which muster-fetch runs.
 type server struct {
 	dir, script, agent, part string
-	path                     string // PATH: the tools that this server has
+	path                     string   // PATH: the tools that this server has
+	environment              []string // of the unit
 }
 
 // newServer lays muster-fetch down with the tools of a small Debian and one of
@@ -36,7 +37,7 @@ func newServer(t *testing.T, tool, machine string) server {
 			t.Fatal(err)
 		}
 	}
-	tools := []string{"sh", "sha256sum", "cut", "wc", "sync", "sed", "chmod", "cp", "mv", "rm"}
+	tools := []string{"sh", "sha256sum", "cut", "wc", "sync", "sed", "chmod", "cp", "mv", "rm", "cat", "mktemp"}
 	if tool != "" {
 		tools = append(tools, tool)
 	}
@@ -50,7 +51,8 @@ func newServer(t *testing.T, tool, machine string) server {
 		}
 	}
 	s.write(t, filepath.Join(s.path, "uname"), "#!/bin/sh\necho "+machine+"\n", 0o755)
-	script := strings.NewReplacer("/usr/local/bin/", filepath.Join(dir, "bin")+"/", "/usr/lib/muster/", dir+"/", "/etc/muster/fetch.env", s.env(), "ulimit -f 524288", "ulimit -f 2048").Replace(bare(fetchScript))
+	script := strings.NewReplacer("/usr/local/bin/", filepath.Join(dir, "bin")+"/", "/usr/lib/muster/", dir+"/", "/etc/muster/", dir+"/", "ulimit -f 524288", "ulimit -f 2048").Replace(bare(fetchScript))
+	script = strings.Replace(script, "wait in 3 25", "wait in 1 25", 1)
 	s.write(t, s.script, script, 0o755)
 	return s
 }
@@ -71,8 +73,8 @@ func (s server) write(t *testing.T, path, content string, mode os.FileMode) {
 // run runs muster-fetch and returns its exit status and what it said.
 func (s server) run(t *testing.T) (int, string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "/bin/sh", s.script)
-	cmd.Env = []string{"PATH=" + s.path}
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ac", `! [ -e "$1" ] || . "$1"; exec /bin/sh "$0"`, s.script, s.dir+"/proxy.env") // as the unit's EnvironmentFile=
+	cmd.Env = append([]string{"PATH=" + s.path}, s.environment...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	if out, err := cmd.Output(); len(out) > 0 || err != nil && cmd.ProcessState == nil {
@@ -167,7 +169,7 @@ func TestFetch(t *testing.T) {
 				{name: "endless", urls: "M/endless/ARCH", runs: 2, exit: 1, says: []string{"/endless/amd64: ", "no mirror has the agent"}},
 				{name: "first mirror dead, second wrong", urls: "DEAD/ARCH M/wrong/ARCH M/good/ARCH", says: []string{"onnect", "35 bytes with", "installed "}},
 				{name: "cut, then another mirror goes on", urls: "M/cut/ARCH M/good/ARCH", cut: 100_000, says: []string{"/cut/amd64: ", "installed ", "/good/amd64\n"}, bytes: 200_000},
-				{name: "cut, then the next run goes on", urls: "M/cut/ARCH", cut: 100_000, runs: 2, says: []string{"installed "}, bytes: 200_000},
+				{name: "cut, then the next round resumes", urls: "M/cut/ARCH", cut: 100_000, says: []string{"installed "}, bytes: 200_000},
 				{name: "power lost before the rename", urls: "DEAD/ARCH", part: content, says: []string{"installed ", "an earlier download"}},
 				{name: "part of another agent", urls: "M/good/ARCH", part: bytes.Repeat([]byte("x"), 1000), says: []string{"cannot resume at 1000 bytes", "installed "}},
 				{name: "part longer than the agent", urls: "M/good/ARCH", part: bytes.Repeat([]byte("x"), 400_000), says: []string{"cannot resume", "installed "}},

@@ -150,7 +150,7 @@ func TestRender(t *testing.T) {
 		data := mustRender(t, c, format)
 		// The budget is the limit of every platform; the aim leaves room for the fields
 		// and units to come.
-		const aim = 8 << 10
+		const aim = 9 << 10
 		if len(data) > aim {
 			t.Errorf("%s: %d bytes, aim %d", format, len(data), aim)
 		}

@@ -54,6 +54,9 @@ spec:
 {{- if .C.Artifacts}}
   artifacts: {{.C.Artifacts}}
 {{- end}}
+{{- range .C.Spec}}
+  {{.}}
+{{- end}}
   kubernetes:
     version: v1.36.3
 {{- if not .C.NoEndpoint}}

@@ -67,6 +67,8 @@ type Cluster struct {
 	PodNetwork string
 	// Kubernetes are more keys of spec.kubernetes, each in one line.
 	Kubernetes []string
+	// Spec are more keys of spec, each in one line.
+	Spec []string
 	// Addons is spec.addons, a list in YAML's flow style; empty: none.
 	Addons string
 	// Services has muster assign addresses to Services of type LoadBalancer, from the

@@ -11,6 +11,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/discovery"
+	"github.com/mustermetal/muster/pkg/internal/egress"
 )
 
 // discoveryMethods returns one method per element of spec.discovery. All static lists are merged
@@ -32,7 +33,7 @@ func discoveryMethods(c cluster.Cluster, self bootstrap.Self, seen discovery.Gos
 		case d.Multicast:
 			methods = append(methods, discovery.Multicast{Self: at, Label: spec.ID[:16], Inst: self.Inst, Port: spec.Ports.Gossip})
 		case d.PacketAPI != (cluster.PacketAPI{}):
-			methods = append(methods, discovery.PacketAPI{API: d.PacketAPI, Token: c.APIToken, Self: at, Client: &http.Client{Timeout: apiTimeout}})
+			methods = append(methods, discovery.PacketAPI{API: d.PacketAPI, Token: c.APIToken, Self: at, Client: egress.Client(spec, &http.Client{Timeout: apiTimeout})})
 		case d.EIP:
 			methods = append(methods, discovery.Endpoint{Address: spec.Kubernetes.Endpoint.Address, Self: at, Internal: internal})
 		}

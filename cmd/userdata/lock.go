@@ -189,6 +189,7 @@ func (l locker) spec(file string) (cluster.Spec, error) {
 	if show(l.Err, problems) > 0 {
 		return cluster.Spec{}, errReported
 	}
+	l.source.trust(c.Spec.Trust)
 	return c.Spec, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 )
@@ -20,6 +21,13 @@ const (
 	busyLimit = 5 * time.Minute
 	// banTime is how long a peer is ignored after a failed transfer.
 	banTime = time.Minute
+	// maxFailures is how many transfers of an artifact may fail before only the mirror is used.
+	// Bans are not enough, because with many peers one of them has always just expired.
+	maxFailures = 3
+	// A server waits for its peers' downloads for waitBase, plus the time that all of its missing
+	// artifacts take at waitRate bytes per second. They share one link, so all count.
+	waitBase = 2 * time.Minute
+	waitRate = 1e6
 )
 
 // Artifact is a file to fetch, with the functions that transfer it. A transfer resumes after
@@ -42,7 +50,9 @@ func (g *Group) Fetch(ctx context.Context, artifacts []Artifact) {
 	if g.first.IsZero() {
 		g.first = g.began
 	}
+	waitUntil := g.began.Add(waitBase)
 	for _, a := range artifacts {
+		waitUntil = waitUntil.Add(time.Duration(a.Size) * (time.Second / waitRate))
 		g.wanted[a.SHA256] = &Offer{State: Waiting}
 		if !g.claimed[a.SHA256] {
 			g.active.at = g.began
@@ -57,7 +67,7 @@ func (g *Group) Fetch(ctx context.Context, artifacts []Artifact) {
 	mirrorSlots, peerSlots := make(chan struct{}, MirrorTransfers), make(chan struct{}, peerTransfers)
 	for _, a := range artifacts {
 		fetchers.Go(func() {
-			f := fetcher{Group: g, Artifact: a, mirrorSlots: mirrorSlots, peerSlots: peerSlots}
+			f := fetcher{Group: g, Artifact: a, mirrorSlots: mirrorSlots, peerSlots: peerSlots, waitUntil: waitUntil}
 			err := f.run(ctx)
 			g.mu.Lock()
 			delete(g.wanted, a.SHA256)
@@ -88,6 +98,8 @@ type fetcher struct {
 	Artifact
 	mirrorSlots, peerSlots chan struct{}
 	refusedSince           time.Time
+	waitUntil              time.Time // afterwards, only verified copies count
+	failures               int       // of transfers from peers, except refusals
 }
 
 // step is a decision, with a channel that is closed when it may have changed.
@@ -102,7 +114,11 @@ func (f *fetcher) next() step {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	own := f.wanted[f.SHA256]
-	action, c := decide(f.situation(f.Artifact))
+	s := f.situation(f.Artifact)
+	s.candidates = slices.DeleteFunc(s.candidates, func(c candidate) bool {
+		return f.failures >= maxFailures || c.State != Verified && time.Now().After(f.waitUntil)
+	})
+	action, c := decide(s)
 	if own.Origin = c.Origin; c.State == Downloading {
 		own.Origin = c.Inst
 	}
@@ -193,7 +209,9 @@ func (f *fetcher) copyFrom(ctx context.Context, p Peer) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	busy := errors.Is(err, ErrBusy)
-	if busy && f.refusedSince.IsZero() {
+	if !busy {
+		f.failures++
+	} else if f.refusedSince.IsZero() {
 		f.refusedSince = time.Now()
 	}
 	if busy && time.Since(f.refusedSince) < busyLimit {

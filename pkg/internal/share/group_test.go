@@ -53,6 +53,7 @@ type server struct {
 	arch                          string
 	boots, appears, dies, stalls  time.Duration // appears is relative to boots; 0 never dies or stalls
 	old, corrupt, noMirror, drops bool          // drops: a firewall drops calls to it
+	crawls, hangs                 bool          // its downloads run at 50 KB/s; its uploads time out
 	// The results.
 	polls, polled atomic.Int64
 	took          time.Duration
@@ -154,6 +155,9 @@ func (s *server) artifact(site *site, start time.Time, sum string) Artifact {
 				if since(start, s.stalls) {
 					return 1000, nil
 				}
+				if s.crawls {
+					return 50e3, nil
+				}
 				return mirrorRate, nil
 			}); err != nil {
 				return err
@@ -164,6 +168,9 @@ func (s *server) artifact(site *site, start time.Time, sum string) Artifact {
 			from := site.byInst[p.Inst]
 			if err := sleep(ctx, latency); err != nil {
 				return err
+			}
+			if from.hangs {
+				return errors.Join(sleep(ctx, 15*time.Second), errors.New("too slow"))
 			}
 			defer from.uplink.transfers.Add(-1)
 			if from.uplink.transfers.Add(1) > 4 {
@@ -253,6 +260,12 @@ func TestGroups(t *testing.T) {
 		{"the downloading server dies", 5, 5, first(func(s *server) { s.dies = 10 * second }), 1.45, oneCopy + 22*second},
 		{"a server dies while it is sending", 5, 5, first(func(s *server) { s.dies = 17500 * time.Millisecond }), 2, 2*oneCopy + 25*second},
 		{"the download slows to a trickle", 5, 5, first(func(s *server) { s.stalls = 5 * second }), 1.25, oneCopy + 25*second},
+		{"the download is slow but steady", 5, 5, first(func(s *server) { s.crawls = true }), 4.1, 10 * time.Minute},
+		{"every copy times out", 7, 7, func(i int, s *server) {
+			if s.hangs = true; i == 6 {
+				s.boots = time.Hour / 2
+			}
+		}, 7.1, 8 * time.Minute},
 		{"the first rank cannot reach the mirror", 5, 5, first(func(s *server) { s.noMirror = true }), 1.05, oneCopy + 12*second},
 		{"only the last rank can reach the mirror", 5, 5, func(i int, s *server) { s.noMirror = i < 4 }, 1.05, oneCopy + 15*second},
 		{"the first rank is an older agent", 5, 5, first(func(s *server) { s.old = true }), 2, 2*oneCopy + 6*second},

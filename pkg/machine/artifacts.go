@@ -73,9 +73,9 @@ func (a *artifacts) openPinned(sum string) (*os.File, error) {
 }
 
 // share starts sharing pinned artifacts over the enrolment port, which needs no certificate
-// from the cluster and is therefore usable from the roll call on.
-func (a *artifacts) share(port *http.ServeMux, who rpc.Identify, call *rpc.Client, self share.Peer, seen func() []bootstrap.Peer) {
-	rpc.HandleSharing(port, who, a.Group.Answer, a.openPinned)
+// from the cluster and is therefore usable from the roll call on, until the join policy closes.
+func (a *artifacts) share(port *http.ServeMux, who rpc.Identify, closed func() bool, call *rpc.Client, self share.Peer, seen func() []bootstrap.Peer) {
+	rpc.HandleSharing(port, who, closed, a.Group.Answer, a.openPinned)
 	a.Group.Connect(share.Network{Self: self, Ask: call.Offers, Open: call.Shared, Peers: func() []share.Peer {
 		var out []share.Peer
 		for _, p := range seen() {

@@ -73,7 +73,8 @@ func connect(ctx context.Context, pki, revoked string, c cluster.Cluster, have *
 	routes.Handle("/v1/artifacts/", rpc.ArtifactHandler(restores.snapshots.Open, keys.Identify)) // encrypted, for a new server
 	// A separate client, so that a vote never finds its open connection taken by a transfer.
 	transfers := rpc.NewClient(spec.Ports.Enrolment, t.Enrolment().ClientConfig, keys.Identify)
-	have.share(routes, keys.Identify, transfers, share.Peer{Inst: self.Inst, Address: at}, seen.Peers)
+	closed := func() bool { return t.MemberKeys().State.Closed }
+	have.share(routes, refused.Identify, closed, transfers, share.Peer{Inst: self.Inst, Address: at}, seen.Peers)
 	run := func(ctx context.Context) error {
 		work, ctx := errgroup.WithContext(ctx)
 		work.Go(func() error { return rpc.Serve(ctx, enrolment, t.Enrolment().ServerConfig(), routes, log) })

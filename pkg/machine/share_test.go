@@ -147,3 +147,33 @@ func TestEnrolmentPortSharesOnlyPinnedArtifacts(t *testing.T) {
 		t.Errorf("a vote while all slots are taken: %v", err)
 	}
 }
+
+func TestClosedJoinPolicyEndsSharing(t *testing.T) {
+	body := []byte("kubelet")
+	var requested atomic.Value
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requested.Store(r.Header.Get("Range"))
+		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+	}))
+	defer mirror.Close()
+	c, servers := sharingServers(t, body, mirror.URL+"/kubelet")
+	holder, late, sum := servers[0], servers[1], c.Lock[0].AMD64.SHA256
+	if err := errors.Join(os.WriteFile(filepath.Join(holder.have.Dir, sum), body, 0o600), os.WriteFile(filepath.Join(late.have.Dir, sum+".part"), body[:4], 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	hash, err := holder.trust.EnsureAgentCA()
+	if err = errors.Join(err, holder.trust.Lead(hash), holder.fabric.Keys.Advance(member.KeyState{Serial: 1, Closed: true, Step: member.KeysAccept})); err != nil {
+		t.Fatal(err)
+	}
+	client := rpc.NewClient(c.Spec.Ports.Enrolment, late.trust.Enrolment().ClientConfig, keys.Identify)
+	peer := share.Peer{Inst: holder.inst, Address: holder.at}
+	if reply, err := client.Offers(t.Context(), peer, share.Request{SHA256: []string{sum}}); !errors.Is(err, share.ErrUnsupported) {
+		t.Errorf("the offers are %+v, %v", reply, err)
+	}
+	if _, err := client.Shared(t.Context(), peer, sum, 0); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the transfer: %v", err)
+	}
+	if err := late.have.Fetch(t.Context(), c.Lock, func(member.Fetching) {}); err != nil || requested.Load() != "bytes=4-" {
+		t.Errorf("the download resumed with the range %q: %v", requested.Load(), err)
+	}
+}

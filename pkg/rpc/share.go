@@ -17,12 +17,23 @@ const sharedPath = "/v1/shared"
 // HandleSharing adds the routes with which booting servers share artifacts to the enrolment
 // port. Every holder of the cluster secret can call them, so open must return only pinned
 // artifacts. Transfers have their own few slots, so they cannot use up the connections that
-// votes need, nor the slots for snapshots.
-func HandleSharing(mux *http.ServeMux, who Identify, answer func(share.Request) share.Reply, open func(sha256 string) (*os.File, error)) {
-	handle(mux, who, "POST "+sharedPath, func(_ context.Context, _ agent.Caller, r share.Request) (share.Reply, error) {
+// votes need, nor the slots for snapshots. While closed returns true, both routes answer 404, as
+// an older agent does.
+func HandleSharing(mux *http.ServeMux, who Identify, closed func() bool, answer func(share.Request) share.Reply, open func(sha256 string) (*os.File, error)) {
+	routes := http.NewServeMux()
+	handle(routes, who, "POST "+sharedPath, func(_ context.Context, _ agent.Caller, r share.Request) (share.Reply, error) {
 		return answer(r), nil
 	})
-	mux.Handle("GET "+sharedPath+"/{sha256}", sendFiles(open, who))
+	routes.Handle("GET "+sharedPath+"/{sha256}", sendFiles(open, who))
+	whileOpen := func(w http.ResponseWriter, r *http.Request) {
+		if closed() {
+			reply(w, http.StatusNotFound, failure{"the join policy is closed, so artifacts are available only to enrolled servers"})
+			return
+		}
+		routes.ServeHTTP(w, r)
+	}
+	mux.HandleFunc(sharedPath, whileOpen)
+	mux.HandleFunc(sharedPath+"/", whileOpen)
 }
 
 // Offers asks a server which artifacts it has or is fetching.

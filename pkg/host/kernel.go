@@ -85,10 +85,8 @@ func (h *Host) advertisedLinks() (links []string) {
 		if link == "all" || link == "default" || link == "lo" || hostos.IsPodInterface(link) {
 			continue
 		}
-		// Earlier releases listed "all", and enabled forwarding without protecting any interface.
-		known := slices.Contains(listed, link) || slices.Contains(listed, "all")
 		accept := h.sysctl(linkKey(link, "accept_ra"))
-		if accept == "2" || accept == "1" && h.sysctl(linkKey(link, "forwarding")) == "0" || accept != "0" && known {
+		if accept == "2" || accept == "1" && h.sysctl(linkKey(link, "forwarding")) == "0" || accept != "0" && slices.Contains(listed, link) {
 			links = append(links, link)
 		}
 	}
@@ -142,7 +140,8 @@ func (h *Host) isSet(s sysctl) bool {
 	if strings.HasPrefix(s.key, "fs.inotify.") {
 		return len(have) > len(s.value) || len(have) == len(s.value) && have >= s.value
 	}
-	return have == s.value
+	// An absent interface needs nothing: udev applies its settings if it appears.
+	return have == s.value || have == "" && strings.HasSuffix(s.key, ".accept_ra")
 }
 
 func (h *Host) sysctl(key string) string {

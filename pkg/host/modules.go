@@ -89,8 +89,11 @@ func (h *Host) loadModules(ctx context.Context, progress func(string)) error {
 		return slices.DeleteFunc(h.missingModules(), func(m module) bool { return !m.required })
 	}
 	required := load()
+	// An existing node must start its kubelet, and possibly etcd, even without a pod network. It
+	// does not wait for the package manager either, which can take many minutes.
+	blocked := func() bool { return len(required) > 0 && (!h.formed() || required[0].name == "overlay") }
 	var err error
-	if name := h.modulesPackage(); len(required) > 0 && name != "" && h.mayInstall() {
+	if name := h.modulesPackage(); blocked() && name != "" && h.mayInstall() {
 		if err = h.installPackages(ctx, progress, name); err == nil {
 			required = load()
 		} else {
@@ -100,8 +103,7 @@ func (h *Host) loadModules(ctx context.Context, progress func(string)) error {
 	if err == nil {
 		err = h.modulesError(required)
 	}
-	// An existing node must start its kubelet, and possibly etcd, even without a pod network.
-	if err != nil && (!h.formed() || required[0].name == "overlay") {
+	if blocked() {
 		return err
 	}
 	if missing := h.missingModules(); len(missing) > 0 {

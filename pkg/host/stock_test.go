@@ -74,7 +74,7 @@ func TestMissingPackagesOnEL10(t *testing.T) {
 		"modules are installed": {allowed: true, installed: modules},
 		"modules are named":     {wantErr: "run dnf install -y " + modules},
 		"installation fails":    {allowed: true, fails: errors.New("no match"), installed: modules, wantErr: "upgrade the kernel and reboot"},
-		"existing node starts":  {allowed: true, fails: errors.New("no match"), installed: modules, change: func(h *Host, _ *machine) { h.Formed = func() bool { return true } }},
+		"existing node starts":  {allowed: true, change: func(h *Host, _ *machine) { h.Formed = func() bool { return true } }},
 		"Calico has no bridge":  {allowed: true, change: func(h *Host, _ *machine) { h.Cluster.Spec.Network.PodNetwork = cluster.PodNetworkCalico }},
 		"container":             {allowed: true, change: func(_ *Host, m *machine) { m.lay("/run/systemd/container", "") }, wantErr: "modprobe -a br_netfilter on the host"},
 		"program is installed":  {allowed: true, change: noLosetup, installed: "util-linux"},
@@ -163,8 +163,8 @@ func TestRouterAdvertisementsSurviveForwarding(t *testing.T) {
 		},
 		"upgrade": {
 			file:  "-net.ipv6.conf.all.accept_ra = 2\n-net.ipv6.conf.default.accept_ra = 2\n",
-			links: map[string]string{"eth0": "11", "eth1": "21", "eth2": "01", "veth1234": "21", "cali1234": "21"},
-			want:  []string{"eth0", "eth1"},
+			links: map[string]string{"docker0": "11", "eth1": "21", "eth2": "01", "veth1234": "21", "cali1234": "21"},
+			want:  []string{"eth1"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -192,5 +192,15 @@ func TestRouterAdvertisementsSurviveForwarding(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAbsentLinkNeedsNoSetting(t *testing.T) {
+	h, m := setUp(t)
+	m.lay("/proc/sys/net/ipv6/conf/eth0/accept_ra", "1")
+	for link, want := range map[string]bool{"eth0": false, "removed0": true} {
+		if got := h.isSet(sysctl{key: linkKey(link, "accept_ra"), value: "2"}); got != want {
+			t.Errorf("%s: set is %t, want %t", link, got, want)
+		}
 	}
 }

@@ -130,6 +130,7 @@ type testServer struct {
 	etcdFull                  bool         // it takes no writes
 	returned                  []string     // what its node was made again as
 	marks                     []plan.Marks // that its node was given
+	prepare                   func(context.Context, func(member.Preparation)) error
 	firewall                  member.FirewallStatus
 	guarded                   plan.Firewall     // as Firewall was told
 	filter                    string            // the sentence about the reverse path filter
@@ -221,6 +222,9 @@ func (s *testServer) Device(context.Context, func(error)) (device.Device, error)
 	return d, nil
 }
 func (s *testServer) Prepare(ctx context.Context, report func(member.Preparation)) error {
+	if s.prepare != nil {
+		return s.prepare(ctx, report)
+	}
 	report(member.Preparation{Step: "containerd"})
 	if s.prepareHangs {
 		return session.Sleep(ctx, 24*time.Hour)

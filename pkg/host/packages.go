@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/internal/hostos"
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 // missingPrograms returns the missing programs that kubeadm's preflight checks require. The
@@ -41,7 +42,7 @@ func (h *Host) installPrograms(ctx context.Context, progress func(string)) error
 
 func (h *Host) installPackages(ctx context.Context, progress func(string), packages ...string) error {
 	names := strings.Join(packages, " ")
-	progress("installing " + names + " (see journalctl -u muster-packages)")
+	progress(member.StepInstalling + names + " (see journalctl -u muster-packages)")
 	if err := h.InstallPackages(ctx, packages); err != nil {
 		return fmt.Errorf("cannot install %s: %w; see journalctl -u muster-packages, or run %s", names, err, hostos.ReadDistribution(h.Root).InstallCommand(packages...))
 	}
@@ -53,7 +54,7 @@ func installAdvice(d hostos.Distribution, name, fallback string) string {
 	if name == "" {
 		return fallback
 	}
-	return "run " + d.InstallCommand(name) + " (the agent does this if spec.host.installPackages is true)"
+	return "run " + d.InstallCommand(name) + " on this server (the agent does this on servers whose user-data sets spec.host.installPackages: true)"
 }
 
 // checkHostPorts reports a server on which the portmap CNI plugin would fail. It runs iptables or

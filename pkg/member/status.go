@@ -93,6 +93,9 @@ type Preparation struct {
 	Artefacts Fetching `json:"artefacts,omitzero"`
 }
 
+// StepInstalling is the prefix of Preparation.Step while the package manager is running.
+const StepInstalling = "installing "
+
 // Fetching is how far the artefacts of the lock file are. Bytes and Size are of
 // those that were missing when it began.
 type Fetching struct {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -74,6 +76,10 @@ func (f *FitnessWatcher) check(ctx context.Context) election.Fitness {
 			if errors.As(*why, &blocked) {
 				fit.Blocked = blocked.BlocksPeers()
 			}
+		} else if step := f.Board.Read().Preparation.Step; strings.HasPrefix(step, member.StepInstalling) {
+			// This can take many minutes. If all servers install packages, the first to finish leads.
+			reason += ": " + step
+			fit.LeaderFit = false
 		}
 		fit.Reasons = append(fit.Reasons, reason)
 	}

@@ -18,10 +18,16 @@ type HostPreparation struct {
 
 // Run prepares the host, concurrently with the roll call and the fence.
 func (h *HostPreparation) Run(ctx context.Context) error {
+	var reached map[string]bool // the steps of the latest attempt
 	err := Retry(ctx, func(ctx context.Context) error {
+		previous := reached
+		reached = map[string]bool{}
 		return h.host.Prepare(ctx, func(p member.Preparation) {
 			h.Log.Debug("preparing", "step", p.Step, "artifacts", p.Artefacts.Done, "bytes", p.Artefacts.Bytes)
-			h.Board.Update(func(s *member.Status) { s.Preparation = p })
+			h.Board.Update(func(s *member.Status) { s.Preparation, reached[p.Step] = p, true })
+			if !previous[p.Step] { // this attempt is past the step that failed
+				h.clearError()
+			}
 		})
 	}, func(err error) {
 		h.LastError.Store(&err)
@@ -30,12 +36,16 @@ func (h *HostPreparation) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if was := h.LastError.Swap(nil); was != nil {
-		h.Board.ClearProblem(*was)
-	}
+	h.clearError()
 	close(h.Done)
 	h.Log.Info("host prepared")
 	return nil
+}
+
+func (h *HostPreparation) clearError() {
+	if was := h.LastError.Swap(nil); was != nil {
+		h.Board.ClearProblem(*was)
+	}
 }
 
 // IsDone reports whether preparation has finished.

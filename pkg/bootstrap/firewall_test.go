@@ -155,3 +155,16 @@ func TestNodesKeepRunningWithoutFirewall(t *testing.T) {
 		}
 	})
 }
+
+func TestFirewallRemedyDuringRestore(t *testing.T) {
+	inWorld(t, 1, 0, func(t *testing.T, w *world) {
+		w.cluster.Spec.Network.Firewall.Mode = cluster.FirewallOn
+		w.failFirewall("cp1", noNFTables)
+		s := w.named("cp1")
+		w.boot("cp1")
+		pass(time.Minute)
+		_ = fakeUpkeep{s}.do("", func(u *upkept) { u.vote.Life.Inst = s.inst })
+		pass(time.Minute)
+		w.expectNoKubeadm("cp1", "repair the firewall on this server")
+	})
+}

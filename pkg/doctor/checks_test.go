@@ -237,7 +237,7 @@ func localRows() []row {
 		{"host-firewall", "skipped", "systemd", nil},
 		{"host-firewall", "ok", "neither", given(hostFirewall(HostFirewall{}))},
 		{"host-firewall", "ok", "ufw allows", given(hostFirewall(HostFirewall{Name: "ufw", Complete: true}))},
-		{"host-firewall", "fail host-firewall", "Run COMMAND, or set spec.host.openPorts", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}))},
+		{"host-firewall", "fail host-firewall", "Run COMMAND on this server.", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}))},
 		{"host-firewall", "warn host-firewall", "Your own rules", given(hostFirewall(HostFirewall{Name: "firewalld"}))},
 		{"host-firewall", "warn host-firewall", "The agent adds them", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}), func(_ *testing.T, s *Server) {
 			s.Role, s.Cluster.Spec.Host.OpenPorts = member.NoRole, true

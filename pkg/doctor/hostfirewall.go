@@ -19,7 +19,7 @@ func (s Server) hostFirewall(ctx context.Context) member.Check {
 		return notChecked("cannot connect to systemd, or cluster file not found")
 	}
 	f, err := s.HostFirewall(ctx)
-	remedy := "Run " + f.Command + ", or set spec.host.openPorts: true."
+	remedy := "Run " + f.Command + " on this server. The agent does this on servers whose user-data sets spec.host.openPorts: true."
 	switch {
 	case err != nil:
 		return notChecked(err.Error())

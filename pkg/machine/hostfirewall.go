@@ -65,7 +65,7 @@ func (p preparation) openPorts(ctx context.Context) error {
 			}
 			p.log.Info("opened the cluster's ports", "firewall", u.Name)
 		case hostfirewall.Blocks(p.root, u.Name, spec.Ports.Enrolment):
-			return portsClosed{fmt.Errorf("%s is active and blocks the cluster's ports: run %s, or set spec.host.openPorts: true", u.Name, p.openPortsCommand())}
+			return portsClosed{fmt.Errorf("%s is active and blocks the cluster's ports: run %s on this server (the agent does this on servers whose user-data sets spec.host.openPorts: true)", u.Name, p.openPortsCommand())}
 		}
 	}
 	return err

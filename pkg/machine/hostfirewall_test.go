@@ -27,7 +27,7 @@ func TestHostFirewallComesFirst(t *testing.T) {
 		"disabled":      {enabled: "no", allowed: true, want: nextStep},
 		"opened":        {enabled: "yes", allowed: true, requested: true, want: nextStep},
 		"ufw fails":     {enabled: "yes", allowed: true, fails: errors.New("exit status 1"), requested: true, want: "cannot open the cluster's ports in ufw: exit status 1"},
-		"named":         {enabled: "yes", want: "ufw is active and blocks the cluster's ports: run /usr/local/bin/bootstrap open-ports --yes"},
+		"named":         {enabled: "yes", want: "ufw is active and blocks the cluster's ports: run /usr/local/bin/bootstrap open-ports --yes on this server"},
 		"own rules":     {enabled: "yes", rules: "### tuple ### allow any any 0.0.0.0/0 any 10.20.0.0/24 in\n", want: nextStep},
 		"existing node": {enabled: "yes", formed: true, want: nextStep},
 	} {

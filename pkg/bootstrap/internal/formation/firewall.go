@@ -30,6 +30,10 @@ func missingFirewall(s *session.Session) error {
 		// The table protects only the metadata service. A failure would extend the reason.
 		return nil
 	}
+	// The server that restores the cluster adopts no revision, and no control plane could accept one.
+	if vote, err := s.Fabric.Restore.State(); err == nil && vote.Life.Inst == s.Self.Inst {
+		return fmt.Errorf("kubeadm will not start without the firewall: %s (the setting cannot be changed during a restore, so repair the firewall on this server)", have.Reason)
+	}
 	howToChange := "edit " + layout.ClusterFile + " on this server and run systemctl restart muster"
 	if s.Fence.Decree().Phase == election.PhaseSealed {
 		howToChange = "run bootstrap apply on a control plane"

@@ -62,7 +62,7 @@ type Remains struct {
 // The units in the order in which a reset stops them. The kubelet keeps running until kubeadm
 // stops it, because kubeadm needs the local API server.
 var (
-	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
+	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitHost, layout.UnitPackages, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
 	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitDirectory, layout.UnitRoutes}
 )
 
@@ -209,10 +209,16 @@ func (r Remains) Remove(ctx context.Context) error {
 	if err := r.Network.clear(ctx); err != nil {
 		return err
 	}
-	if err := hostfirewall.Apply(ctx, r.reset.Root, r.hostRules, host.Run); err != nil {
-		return fmt.Errorf("removing muster's rules from the host firewall: %w", err)
+	return r.clearHost(ctx, host.Run)
+}
+
+// clearHost clears the disk even if ufw or firewalld fails, so that no keys are left behind.
+func (r Remains) clearHost(ctx context.Context, run hostfirewall.Run) error {
+	err := hostfirewall.Apply(ctx, r.reset.Root, r.hostRules, run)
+	if err != nil {
+		err = fmt.Errorf("removing muster's rules from the host firewall: %w (repair the firewall, then run the command again)", err)
 	}
-	return ClearDisk(ctx, r.reset)
+	return errors.Join(err, ClearDisk(ctx, r.reset))
 }
 
 func (r Reset) stop(ctx context.Context, units []string) error {

@@ -51,7 +51,7 @@ type Server struct {
 	Root     string
 	Clusters []cluster.Cluster // the one that it runs by, then that of its user-data
 	Run      func(ctx context.Context, name string, args ...string) ([]byte, error)
-	// Firewall lists muster's nftables table. If it is nil, the archive omits the table.
+	// Firewall lists muster's nftables table. If it is nil, Collect runs nft.
 	Firewall func(ctx context.Context) (string, error)
 }
 
@@ -81,6 +81,9 @@ func (s Server) Collect(ctx context.Context, files Files) Files {
 	if s.Firewall != nil {
 		table, err := s.Firewall(ctx)
 		keep("firewall.txt", []byte(table), err)
+	} else {
+		table, err := s.Run(ctx, "nft", "list", "table", "inet", "muster")
+		keep("firewall.txt", table, err)
 	}
 	for unit, lines := range journals {
 		data, err := s.Run(ctx, "journalctl", "--no-pager", "--quiet", "--utc", "--output=short-iso-precise", "--lines="+strconv.Itoa(lines), "--unit="+unit)

@@ -55,3 +55,12 @@ planted
 		}
 	}
 }
+
+func TestFirewallDefaultsToNft(t *testing.T) {
+	s := Server{Root: t.TempDir(), Clusters: []cluster.Cluster{{}}, Run: func(_ context.Context, name string, args ...string) ([]byte, error) {
+		return []byte(name + " " + strings.Join(args, " ")), nil
+	}}
+	if got := string(s.Collect(t.Context(), Files{})["firewall.txt"]); got != "nft list table inet muster" {
+		t.Errorf("firewall.txt contains %q", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
@@ -23,4 +24,26 @@ func unobtainableAgent(was, is cluster.AgentSource, servers func() []member.Stat
 		}
 	}
 	return ""
+}
+
+// firewallWarnings names the servers on which an agent upgrade may close ports. Older agents need
+// the nft program to install the firewall, and newer ones do not.
+func firewallWarnings(was, is cluster.Spec, servers func() []member.Status) []string {
+	if maps.Equal(was.Agent.SHA256, is.Agent.SHA256) || is.Network.Firewall.Mode == cluster.FirewallOff {
+		return nil
+	}
+	pinned := slices.Collect(maps.Values(is.Agent.SHA256))
+	var names []string
+	for _, s := range servers() {
+		if s.Network.Firewall.State == member.FirewallFailed && !slices.Contains(pinned, s.Agent.SHA256) {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []string{fmt.Sprintf("Warning: the firewall has failed on %s, and the new agent may succeed in installing it. NodePorts and the ports of the API server, the kubelet, etcd and muster "+
+		"then close to sources outside the server networks (the Elastic IPs still serve the API), and pods lose access to the metadata service. "+
+		"To keep access, set spec.network.firewall.allow, or spec.network.firewall.mode: off.", strings.Join(names, ", "))}
 }

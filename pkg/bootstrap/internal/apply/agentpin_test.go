@@ -31,3 +31,26 @@ func TestUnobtainableAgent(t *testing.T) {
 		}
 	}
 }
+
+func TestFirewallWarnings(t *testing.T) {
+	for name, tt := range map[string]struct {
+		pin, mode, state string
+		warns            bool
+	}{
+		"failed firewall":       {"new", "", member.FirewallFailed, true},
+		"working firewall":      {"new", "", member.FirewallOn, false},
+		"firewall turned off":   {"new", cluster.FirewallOff, member.FirewallFailed, false},
+		"unchanged pin":         {"old", "", member.FirewallFailed, false},
+		"agent already running": {"running", "", member.FirewallFailed, false},
+	} {
+		var was, is cluster.Spec
+		was.Agent.SHA256, is.Agent.SHA256 = map[string]string{"amd64": "old"}, map[string]string{"amd64": tt.pin}
+		is.Network.Firewall.Mode = tt.mode
+		servers := make([]member.Status, 2) // the first one is not responding
+		servers[1].Name, servers[1].Agent.SHA256, servers[1].Network.Firewall.State = "w1", "running", tt.state
+		got := strings.Join(firewallWarnings(was, is, func() []member.Status { return servers }), "")
+		if strings.Contains(got, "has failed on w1,") != tt.warns || (got != "") != tt.warns {
+			t.Errorf("%s: got %q, want a warning: %t", name, got, tt.warns)
+		}
+	}
+}

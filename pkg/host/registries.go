@@ -109,6 +109,21 @@ func (h *Host) writeRegistries() error {
 	return nil
 }
 
+// RegistryFiles lists the hosts.toml files that muster has written under root. They may contain passwords.
+func RegistryFiles(root string) (files []string) {
+	h := Host{Root: root}
+	entries, _ := os.ReadDir(h.path(registries)) // RemoveRegistryFiles reports the error
+	for _, e := range entries {
+		if dir := path.Join(registries, e.Name()); e.IsDir() && h.ownsHostsFile(dir) {
+			files = append(files, path.Join(dir, hostsFile))
+		}
+	}
+	return files
+}
+
+// RemoveRegistryFiles undoes spec.registries under root, and restores the user's own files.
+func RemoveRegistryFiles(root string) error { return (&Host{Root: root}).writeRegistries() }
+
 func (h *Host) ownsHostsFile(dir string) bool {
 	data, _ := os.ReadFile(h.path(path.Join(dir, hostsFile))) // an unreadable file is not ours
 	return strings.HasPrefix(string(data), hostsHeader)

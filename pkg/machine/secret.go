@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"strings"
 	"time"
 
@@ -81,5 +82,16 @@ func ScrubUserData(ctx context.Context, c cluster.Cluster, log *slog.Logger) {
 // either, and cloud-init copies it anew at each boot.
 func scrubber(c cluster.Cluster) cloudinit.Scrubber {
 	secrets := []string{c.Secret.Reveal(), c.AcceptSecret.Reveal(), c.APIToken.Reveal(), c.Spec.Join.Invitation.Reveal()}
+	// A proxy URL is spelled as the user wrote it in the cluster file, and canonically in proxy.env.
+	for _, address := range append(c.Spec.ProxyEnv(), c.Spec.Proxy.HTTP, c.Spec.Proxy.HTTPS) {
+		_, rest, _ := strings.Cut(address, "://")
+		secrets = append(secrets, rest[:strings.LastIndex(rest, "@")+1])
+	}
+	for _, r := range c.Spec.Registries {
+		// YAML may put a password in single or double quotes.
+		password := r.Password.Reveal()
+		quoted := strconv.Quote(password)
+		secrets = append(secrets, password, strings.ReplaceAll(password, "'", "''"), quoted[1:len(quoted)-1])
+	}
 	return cloudinit.Scrubber{Root: "/", Secrets: secrets, Write: durable.WriteFile, Poll: 5 * time.Second}
 }

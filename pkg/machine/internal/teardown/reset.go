@@ -123,6 +123,7 @@ func (r Reset) findNode(ctx context.Context) (Remains, error) {
 			out.files = append(out.files, path)
 		}
 	}
+	out.files = append(out.files, host.RegistryFiles(r.Root)...)
 	out.hasElectionState = r.exists(layout.Elect)
 	out.hostRules, err = hostfirewall.Removal(ctx, r.Root, r.Units)
 	return out, err
@@ -256,6 +257,9 @@ func ClearDisk(ctx context.Context, r Reset) error {
 		if err := os.RemoveAll(r.path(path)); err != nil {
 			return fmt.Errorf("removing files from a previous installation: %w", err)
 		}
+	}
+	if err := host.RemoveRegistryFiles(r.Root); err != nil {
+		return err
 	}
 	if err := durable.Flush(r.path(layout.State)); err != nil {
 		return err

@@ -139,19 +139,23 @@ func (s *Store) FetchEach(ctx context.Context, pins []cluster.Pin, report func(m
 			}
 		}
 	}
+	var remote []item
+	for _, it := range missing {
+		if s.Baked != "" && s.try(ctx, it, s.baked(it), true) == nil {
+			done(it, nil)
+		} else {
+			remote = append(remote, it)
+		}
+	}
 	if s.Group != nil {
-		s.fetchInGroup(ctx, missing, peers, done)
+		s.fetchInGroup(ctx, remote, peers, done)
 		return errors.Join(failures...)
 	}
 	var group errgroup.Group
 	group.SetLimit(share.MirrorTransfers)
-	for _, it := range missing {
+	for _, it := range remote {
 		group.Go(func() error {
-			sources := s.remoteSources(it, peers())
-			if s.Baked != "" {
-				sources = slices.Insert(sources, 0, s.baked(it))
-			}
-			done(it, s.fetch(ctx, it, sources))
+			done(it, s.fetch(ctx, it, s.remoteSources(it, peers())))
 			return nil
 		})
 	}

@@ -39,7 +39,7 @@ func (s *Store) fetch(ctx context.Context, it item, sources []source) error {
 	places := s.progress.failedLast(sources)
 	try := func(f source, patient bool) (done bool) {
 		err := s.try(ctx, it, f, patient)
-		if err != nil && !s.notBaked(f, err) {
+		if err != nil {
 			failures = append(failures, fmt.Sprintf("%s: %v", f.location, err))
 		}
 		if errors.Is(err, errSlow) && !patient {

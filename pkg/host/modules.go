@@ -36,7 +36,7 @@ func modulesFor(spec cluster.Spec, container bool) []module {
 		return all
 	}
 	require := func(name, option, why string) { all = append(all, module{name, option, why, true}) }
-	mode := proxyMode(spec.Kubernetes)
+	mode := spec.Kubernetes.KubeProxyMode()
 	if flannel || calico {
 		require("vxlan", "CONFIG_VXLAN", "the pod network's tunnels use it")
 	}

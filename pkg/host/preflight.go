@@ -81,7 +81,7 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 			}
 		}
 	}
-	if proxyMode(k) == "nftables" && older(g.release, 5, 13) {
+	if k.KubeProxyMode() == "nftables" && older(g.release, 5, 13) {
 		refuse("kernel", "the kernel is %s, but kube-proxy requires 5.13 or later in nftables mode: upgrade the kernel, or set spec.kubernetes.kubeProxy.mode: iptables", g.release)
 	}
 	for _, name := range g.programs {
@@ -99,9 +99,6 @@ func preflight(k cluster.Kubernetes, g systemFacts, failed func(check string, er
 func isIgnored(k cluster.Kubernetes, check string) bool {
 	return slices.ContainsFunc(k.IgnorePreflightErrors, func(s string) bool { return strings.EqualFold(s, check) || strings.EqualFold(s, "all") })
 }
-
-// proxyMode is that of kube-proxy, "" where kubeadm does not install one.
-func proxyMode(k cluster.Kubernetes) string { return k.KubeProxyMode() }
 
 // older says that a version begins with lower numbers; one that does not begin with
 // numbers is not.

@@ -135,7 +135,7 @@ func (a *artifacts) peers(ctx context.Context) []artifact.Peer {
 	}
 	var out []artifact.Peer
 	for _, p := range inTurn(found, int(a.attempts.Add(1)-1)) {
-		out = append(out, artifact.Peer{Name: "server " + p.Address.String(), Open: func(ctx context.Context, sum string, offset int64) (io.ReadCloser, error) {
+		out = append(out, artifact.Peer{Name: share.Peer(p).Name(), Open: func(ctx context.Context, sum string, offset int64) (io.ReadCloser, error) {
 			return a.call.Artifact(ctx, p, sum, offset)
 		}})
 	}

@@ -20,6 +20,9 @@ type Peer struct {
 	Address netip.Addr
 }
 
+// Name identifies the server as a source of artifacts in status and logs.
+func (p Peer) Name() string { return "server " + p.Address.String() }
+
 // Request asks a server about artifacts. A server never lists its artifacts, so the caller
 // learns only about those that its own lock file pins.
 type Request struct {

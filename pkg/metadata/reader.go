@@ -137,10 +137,22 @@ func (r *Reader) Device(ctx context.Context) (device.Device, error) {
 	return f.Device, err
 }
 
-// Read is one attempt with its origins. What is missing is no error here.
+// Read is one attempt with its origins. What is missing is no error here. The token in
+// a userdata serve URL is masked in the finding and the error, because both are logged.
 func (r *Reader) Read(ctx context.Context) (Finding, error) {
+	finding, err := r.read(ctx)
+	if err != nil {
+		err = maskedError{err}
+	}
+	return finding, err
+}
+
+func (r *Reader) read(ctx context.Context) (Finding, error) {
 	docs, err := r.fetch(ctx)
-	finding := Finding{Platform: docs.platform, Why: docs.why, From: docs.from}
+	finding := Finding{Platform: docs.platform, Why: maskSeedToken(docs.why)}
+	for _, from := range docs.from {
+		finding.From = append(finding.From, maskSeedToken(from))
+	}
 	if finding.Platform == "" {
 		finding.Platform = r.spec.Platform
 		docs.platform = r.spec.Platform

@@ -106,7 +106,7 @@ var storedPassword = regexp.MustCompile(`(?:"(?:md5|password)": ?)("(?:[^"\\]|\\
 
 // secrets are pairs for a replacer: each secret as it is, and as programs write it.
 func (s Server) secrets(files Files) (pairs []string) {
-	var known []string
+	known := files.seedTokens()
 	for _, c := range s.Clusters {
 		known = append(known, cluster.Secrets(c)...)
 		if hook, err := url.Parse(c.Spec.Report.Webhook); err == nil {

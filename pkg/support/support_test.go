@@ -34,6 +34,7 @@ func TestNoSecrets(t *testing.T) {
 	encoded := base64.StdEncoding.EncodeToString([]byte(own.APIToken))
 	logged := `phase=ready "https://10.0.0.1:6443", planted+secret/= planted%2Bsecret%2F%3D planted-other planted-token planted-invitation POST /planted-path planted-registry planted"md5 "planted\"md5" plantedKEY0= ` + encoded + `
 "kind: Secret\ndata: planted" abcdef.planted012345678 https://anna:planted@mirror.example.net/x Bearer planted.planted AGE-SECRET-KEY-planted eyJplanted.planted.planted
+s=http://10.0.0.5:8080/seed/0123456789abcdef0123456789abcdef/cp1/
 -----BEGIN EC PRIVATE KEY-----
 planted
 -----END EC PRIVATE KEY----- the end`
@@ -45,7 +46,7 @@ planted
 		t.Fatal(err)
 	}
 	for name, data := range got {
-		if bytes.Contains(data, []byte("planted")) || bytes.Contains(data, []byte("plntd")) || bytes.Contains(data, []byte(encoded)) || strings.Contains(name, "..") {
+		if bytes.Contains(data, []byte("planted")) || bytes.Contains(data, []byte("plntd")) || bytes.Contains(data, []byte("0123456789abcdef")) || bytes.Contains(data, []byte(encoded)) || strings.Contains(name, "..") {
 			t.Errorf("%s:\n%s", name, data)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 	"sync"
 
@@ -43,7 +44,9 @@ func NewContents(c cluster.Cluster, p layout.Prefix) (Contents, error) {
 	}
 	contents, err := newContents(c, p, text)
 	for _, key := range c.Spec.SSH.AuthorizedKeys {
-		contents.AuthorizedKeys = append(contents.AuthorizedKeys, strings.TrimSpace(key))
+		if key = strings.TrimSpace(key); !slices.Contains(contents.AuthorizedKeys, key) { // Ignition rejects duplicates
+			contents.AuthorizedKeys = append(contents.AuthorizedKeys, key)
+		}
 	}
 	return contents, err
 }

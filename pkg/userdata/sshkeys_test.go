@@ -121,3 +121,13 @@ func TestIgnitionWritesDropInsAsFiles(t *testing.T) {
 		t.Errorf("got %s, %v", data, err)
 	}
 }
+
+func TestDuplicateKeysAreSkipped(t *testing.T) {
+	c, err := NewContents(load(t, fmt.Sprintf("%s  ssh: {authorizedKeys: [%q, %q]}\n", clusterFile, awkwardKey, awkwardKey+"\n")), layout.Local)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, report, err := ignition.Parse(renderASCII(t, c, Ignition)); err != nil || len(c.AuthorizedKeys) != 1 {
+		t.Errorf("%d keys: %v, %v", len(c.AuthorizedKeys), err, report)
+	}
+}

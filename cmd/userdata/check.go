@@ -215,7 +215,8 @@ func check(s cli.Streams, file, lockFile string, formed bool, platform userdata.
 			if name == "-" {
 				name = "<stdin>"
 			}
-			problems = append(problems, cluster.Problem{File: name, Line: 1, Col: 1, Message: size.Error(), Severity: cluster.SeverityError})
+			const hint = "userdata check measures only the default format; if you render another format, run userdata check --limit nocloud"
+			problems = append(problems, cluster.Problem{File: name, Line: 1, Col: 1, Message: size.Error(), Hint: hint, Severity: cluster.SeverityError})
 		} else if err != nil {
 			return err
 		} else {

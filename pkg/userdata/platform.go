@@ -97,8 +97,8 @@ func (e *SizeError) Error() string {
 	if e.Platform.Base64 {
 		limit += fmt.Sprintf(" (%d in base64)", e.Platform.Limit)
 	}
-	help := "Shorten the cluster file (spec.static, kubelet, containerd.extra), or set your platform's real limit with --limit"
-	if e.Format != MIME {
+	help := "Shorten the cluster file (spec.static, kubelet, containerd.extra), or set your platform's real limit with --limit (--limit nocloud for userdata serve and seed disks)"
+	if e.Format != MIME && e.Format != Ignition { // only cloud-init reads MIME
 		help += ", or render with --format mime, which is compressed"
 	}
 	return fmt.Sprintf("the user-data is %d bytes, %d more than %s; largest parts in bytes: %s. %s",

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -179,8 +180,10 @@ func nextSteps(dir string, o scaffold.Options, spec cluster.Spec) string {
 		checkArgs, renderArgs = " --limit nocloud", " --format mime > user-data"
 	}
 	fmt.Fprintf(&text, "  userdata lock\n  userdata check%s\n  userdata render%s\n", checkArgs, renderArgs)
-	if o.Serve != "" {
+	if _, err := netip.ParseAddrPort(o.Serve); err == nil {
 		text.WriteString("  userdata serve\n")
+	} else if o.Serve != "" {
+		text.WriteString("  userdata serve --listen " + o.Serve + "\n")
 	}
 	return text.String()
 }

@@ -42,6 +42,11 @@ func (r renderFlags) noteNetwork(w io.Writer, seeds []seed.Seed) {
 	}
 }
 
+// needHostnames reports whether several servers take their names from their seeds.
+func needHostnames(spec cluster.Spec) bool {
+	return spec.Servers.Expect > 1 && slices.Contains([]string{cluster.PlatformNoCloud, cluster.PlatformCloudInit, cluster.PlatformAuto}, spec.Platform)
+}
+
 // localPaths returns the places outside the download cache that may have a pinned file.
 func (r renderFlags) localPaths(f serve.File) []string {
 	if f.Name != cluster.AgentArtifact {
@@ -98,7 +103,7 @@ func (r renderFlags) writeISOs(ctx context.Context, s cli.Streams, c cluster.Clu
 		return iso.Write(w, seed.Label, files)
 	}
 	if r.dir == "" {
-		if seeds[0].Server == "" && c.Spec.Platform == cluster.PlatformNoCloud && c.Spec.Servers.Expect > 1 {
+		if seeds[0].Server == "" && needHostnames(c.Spec) {
 			fmt.Fprintln(s.Err, "warning: servers that share this image get the same instance ID and no hostname: use --per-server to create one image for each")
 		}
 		if info, err := os.Stdout.Stat(); err == nil && info.Mode().IsRegular() {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -56,7 +57,7 @@ or missing.
 	Flags: func(set *flag.FlagSet) cli.Run {
 		r := renderFlags{format: string(userdata.CloudConfig), limit: noCloudLimit, seed: true}
 		file := r.commonFlags(set)
-		listen := set.String("listen", "", "the IP `address` and port to listen on (default: from spec.artifacts.mirrors)")
+		listen := set.String("listen", "", "the IP `address` or DNS name, and the port, to listen on (default: from spec.artifacts.mirrors)")
 		set.String("o", "text", "the output `format`: text, or json for one object per line")
 		return func(ctx context.Context, s cli.Streams, names []string) (err error) {
 			if r.file, err = file(names); err != nil {
@@ -72,10 +73,36 @@ or missing.
 	},
 }
 
+// lookUpHost resolves a host name. Tests replace it.
+var lookUpHost = net.DefaultResolver.LookupNetIP
+
+// resolveListen replaces the name in NAME:PORT with its address, and returns other values unchanged.
+func resolveListen(ctx context.Context, given string) (string, error) {
+	host, port, _ := net.SplitHostPort(given)
+	if !hostname.MatchString(host) || strings.Trim(host, "0123456789.") == "" {
+		return given, nil
+	}
+	addresses, err := lookUpHost(ctx, "ip", host)
+	if err != nil {
+		return "", err
+	}
+	for _, a := range addresses {
+		// Debian maps a machine's own name to 127.0.1.1.
+		if a = a.Unmap(); a.IsGlobalUnicast() || a.IsLoopback() && host == "localhost" {
+			return net.JoinHostPort(a.String(), port), nil
+		}
+	}
+	return "", fmt.Errorf("%s has no address that servers can reach, only %v", host, addresses)
+}
+
 // listenAddress returns the address in --listen, or else the first mirror on this machine.
-func listenAddress(given string, spec cluster.Spec) (netip.AddrPort, error) {
+func listenAddress(ctx context.Context, given string, spec cluster.Spec) (netip.AddrPort, error) {
 	if given != "" {
-		a, err := netip.ParseAddrPort(given)
+		address, err := resolveListen(ctx, given)
+		if err != nil {
+			return netip.AddrPort{}, fmt.Errorf("--listen %q: %w; specify an IP address of this machine instead", given, err)
+		}
+		a, err := netip.ParseAddrPort(address)
 		ip := a.Addr().Unmap()
 		switch {
 		case err != nil || ip.Zone() != "" || ip.IsMulticast():
@@ -106,7 +133,7 @@ func runServe(ctx context.Context, s cli.Streams, r renderFlags, listen string) 
 	if err != nil {
 		return err
 	}
-	self, err := listenAddress(listen, c.Spec)
+	self, err := listenAddress(ctx, listen, c.Spec)
 	if err != nil {
 		return err
 	}
@@ -124,12 +151,16 @@ func runServe(ctx context.Context, s cli.Streams, r renderFlags, listen string) 
 	out := &serveOutput{Streams: s}
 	server := &serve.Server{Files: serve.Catalog(c), Store: store, Token: serve.Token(c), Log: out.request}
 	preferring := serve.Prefer(c, self)
+	warnOfImage(s.Err, preferring, r.format)
 	for _, one := range append(staticServers(c), userdata.Server{}) {
 		made, err := r.newSeed(preferring, one)
 		if err != nil {
 			return err
 		}
 		server.Seeds = append(server.Seeds, made)
+	}
+	if len(server.Seeds) == 1 && needHostnames(c.Spec) {
+		fmt.Fprintln(s.Err, "warning: the shared seed has no hostname, so servers claim the same node name unless DHCP names them: append ;h=HOSTNAME to each server's argument, or list the servers in spec.static")
 	}
 	r.noteNetwork(s.Err, server.Seeds)
 	out.listening("http://"+self.String(), server)
@@ -203,9 +234,6 @@ func (o *serveOutput) listening(base string, server *serve.Server) {
 func (o *serveOutput) prepared(files int, failures []error) {
 	for _, err := range failures {
 		fmt.Fprintf(o.Err, "warning: %v. Servers will try their other URLs; %s\n", err, unavailableRemedy)
-	}
-	if files == 0 {
-		fmt.Fprintln(o.Err, "warning: no files are pinned, so only seeds are served; run userdata lock unless the server image includes the agent and Kubernetes")
 	}
 	o.print(struct {
 		serveEvent

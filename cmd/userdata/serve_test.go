@@ -3,8 +3,10 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -363,7 +365,37 @@ print(source._get_data(), source.dsmode, source.metadata["local-hostname"], sour
 	}
 }
 
+func TestSharedSeedWarnings(t *testing.T) {
+	s := newSite(t)
+	s.must(os.Remove(filepath.Join(s.dir, "cluster.lock.yaml")))
+	head, _, _ := strings.Cut(siteSpec, "  static:\n")
+	for platform, want := range map[string]bool{"nocloud": true, "cloudinit": true, "auto": true, "openstack": false} {
+		s.write("cluster.yaml", []byte(strings.Replace(head, "platform: static", "platform: "+platform, 1)+"  kubernetes: {version: v1.36.3}\n"))
+		r := s.start()
+		r.stop(os.Interrupt)
+		if said := r.stderr.String(); strings.Contains(said, "has no hostname") != want || !strings.Contains(said, "no agent is pinned") || !strings.Contains(said, "must already contain Kubernetes") {
+			t.Errorf("serve on %s:\n%s", platform, said)
+		}
+		var said strings.Builder
+		render := s.command("render", "--format", "iso")
+		render.Stderr = &said
+		if err := render.Run(); err != nil || strings.Contains(said.String(), "no hostname") != want {
+			t.Errorf("render on %s: %v\n%s", platform, err, &said)
+		}
+	}
+}
+
 func TestListenAddress(t *testing.T) {
+	override(t, &lookUpHost, func(_ context.Context, _, host string) ([]netip.Addr, error) {
+		if host == "unknown" {
+			return nil, errors.New("no such host")
+		}
+		addresses := []netip.Addr{netip.MustParseAddr("::ffff:127.0.0.1"), netip.IPv4Unspecified()}
+		if host == "laptop" {
+			addresses = append(addresses, netip.MustParseAddr("10.20.0.5"))
+		}
+		return addresses, nil
+	})
 	mirrors := []string{"publishers", "https://127.0.0.1:1", "http://192.0.2.77:8080", "http://0.0.0.0:8080", "http://mirror.example.net"}
 	for _, row := range []struct{ flag, mirror, want string }{
 		{"", "http://127.0.0.1:8080/base", "127.0.0.1:8080"},
@@ -373,10 +405,14 @@ func TestListenAddress(t *testing.T) {
 		{"0.0.0.0:80", "", "every network"},
 		{"[::]:80", "", "every network"},
 		{"[::ffff:0.0.0.0]:80", "", "every network"},
+		{"laptop:8080", "", "10.20.0.5:8080"},
+		{"localhost:8080", "", "127.0.0.1:8080"},
+		{"only-loopback:8080", "", "no address that servers can reach"},
+		{"unknown:8080", "", "no such host"},
 		{":8080", "", "expected an IP address"},
 		{"10.20.0.5", "", "expected an IP address"},
 	} {
-		got, err := listenAddress(row.flag, cluster.Spec{Artifacts: cluster.Artifacts{Mirrors: append(slices.Clip(mirrors), row.mirror)}})
+		got, err := listenAddress(t.Context(), row.flag, cluster.Spec{Artifacts: cluster.Artifacts{Mirrors: append(slices.Clip(mirrors), row.mirror)}})
 		if want, invalid := netip.ParseAddrPort(row.want); invalid == nil && (err != nil || got != want) || invalid != nil && !strings.Contains(fmt.Sprint(err), row.want) {
 			t.Errorf("%+v: got %v, %v", row, got, err)
 		}

@@ -17,7 +17,6 @@ import (
 	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/version"
 )
 
 // siteFlags declares the flags of init that describe the site. The returned function validates them,
@@ -38,7 +37,7 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 	})
 	return func(s cli.Streams) (scaffold.Options, error) {
 		o.Platform, o.Serve, o.Endpoint = strings.ToLower(o.Platform), strings.ToLower(o.Serve), strings.ToLower(o.Endpoint)
-		o.AgentFrom, o.Architecture = defaultAgent(version.IsRelease(), o.Architecture)
+		o.AgentFrom, o.Architecture = defaultAgent(o.Architecture)
 		err := cmp.Or(
 			checkInitValues(set),
 			checkChoice("--platform", o.Platform, scaffold.Platforms),
@@ -73,11 +72,11 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 
 // defaultAgent returns the agent's source and architecture. A build from source has an agent only
 // for its own architecture.
-func defaultAgent(release bool, arch string) (from, architecture string) {
-	if release {
-		return cluster.AgentFromRelease, arch
+func defaultAgent(arch string) (from, architecture string) {
+	if from = ownAgentFrom(); from == cluster.AgentFromLocal {
+		arch = cmp.Or(arch, runtime.GOARCH)
 	}
-	return cluster.AgentFromLocal, cmp.Or(arch, runtime.GOARCH)
+	return from, arch
 }
 
 // checkInitValues rejects values that would otherwise select a default, such as an unset shell variable.

@@ -32,7 +32,8 @@ transient errors are retried, and a mirror that does not respond is skipped.
 
 spec.agent.from selects the agent: the release of this userdata, the local bootstrap
 binary that is installed next to it, or the one in the server image. The lock file keeps
-its release of the agent and its default versions until you pass --update.
+its agent and its default versions until you pass --update. A local agent is also
+replaced if the download cache no longer has the pinned build.
 
 Digests of the pod network images are fetched from their registry, using your docker
 credentials if present. If servers get their images from archives, or only mirrors are
@@ -155,6 +156,9 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	data, err := made.Marshal()
 	if err != nil {
 		return err
+	}
+	if !l.check {
+		l.noteAgentChange(spec, was, made)
 	}
 	l.warnOfLock(spec, made)
 	return l.conclude(path, data, made)

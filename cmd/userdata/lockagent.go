@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -26,10 +27,19 @@ var ownRelease = func() string {
 	return version.This().Version
 }
 
+// ownAgentFrom returns the value of spec.agent.from that selects the agent built with this program.
+func ownAgentFrom() string {
+	if ownRelease() != "" {
+		return cluster.AgentFromRelease
+	}
+	return cluster.AgentFromLocal
+}
+
 // builtInDigest returns the digest of an artifact if it is the agent of this program's release.
 func builtInDigest(a cluster.Artifact, arch string) cluster.Digest {
 	// An agent from spec.agent.urls may be another build of the same version.
-	if tag := ownRelease(); tag == "" || a.Name != cluster.AgentArtifact || a.Version != tag || !strings.HasSuffix(a.URLs[0], "/muster/releases/download/"+tag+"/bootstrap_linux_ARCH") {
+	pin := cluster.Pin{Version: a.Version, URLs: a.URLs}
+	if a.Name != cluster.AgentArtifact || a.Version != ownRelease() || pin.AgentFrom() != cluster.AgentFromRelease {
 		return cluster.Digest{}
 	}
 	for agent := range strings.SplitSeq(releasedAgents, ",") {
@@ -91,6 +101,7 @@ func localArchitectures(spec cluster.Spec) []string {
 }
 
 // pinLocalAgent hashes the agents next to this program, and copies them to the download cache.
+// A new pin upgrades the agent on every server, so it keeps an earlier build while that is cached.
 func (l locker) pinLocalAgent(spec cluster.Spec, a cluster.Artifact, was cluster.Pin) (cluster.Pin, error) {
 	pin := cluster.Pin{Name: a.Name, URLs: a.URLs}
 	architectures := a.Architectures
@@ -105,7 +116,10 @@ func (l locker) pinLocalAgent(spec cluster.Spec, a cluster.Artifact, was cluster
 			continue
 		}
 		digest, err := digestOfFile(path)
-		if err == nil && !l.check {
+		if old := was.For(arch); err == nil && digest != old && l.keepsBuild(spec, was, arch) {
+			fmt.Fprintf(l.Err, "agent %s: keeping the pinned build (sha256 %s); to pin %s instead, run userdata lock --update\n", arch, old.SHA256, path)
+			digest = old
+		} else if err == nil && !l.check {
 			err = l.source.cacheFile(path, digest.SHA256)
 		}
 		if err != nil {
@@ -129,6 +143,16 @@ func (l locker) pinLocalAgent(spec cluster.Spec, a cluster.Artifact, was cluster
 		return pin, nil
 	}
 	return pin, errors.Join(errs...)
+}
+
+// keepsBuild reports whether the local agent in the lock file stays pinned for an architecture.
+func (l locker) keepsBuild(spec cluster.Spec, was cluster.Pin, arch string) bool {
+	sum := was.For(arch).SHA256
+	if l.update || was.AgentFrom() != cluster.AgentFromLocal || cmp.Or(spec.Agent.SHA256[arch], sum) != sum {
+		return false
+	}
+	_, cached := l.source.downloads.find(sum)
+	return cached
 }
 
 // cacheFile copies a local file to the download cache.

@@ -97,11 +97,57 @@ func TestLockPinsLocalAgent(t *testing.T) {
 
 			rebuilt := elfFile("amd64", "second")
 			installBeside(t, map[string]string{"bin/bootstrap": rebuilt})
-			b.run("lock --check", cli.Data, "is stale")
-			b.run("lock", 0)
+			b.run("lock --check", 0, "is up to date")
+			b.run("lock", 0, "is up to date", "keeping the pinned build", "userdata lock --update")
+			b.run("lock --update", 0, "from sha256 "+hexSum(agent)+" to "+hexSum(rebuilt))
 			b.render(hexSum(rebuilt))
+
+			// A pin that userdata serve could not deliver is replaced.
+			os.Remove(b.cachePath(rebuilt))
+			installBeside(t, map[string]string{"bin/bootstrap": agent})
+			b.run("lock --check", cli.Data, "is stale")
+			b.run("lock", 0, "from sha256 "+hexSum(rebuilt)+" to "+hexSum(agent))
 		})
 	}
+}
+
+func TestLockReplacesAgentWhenClusterFileChanges(t *testing.T) {
+	b := newBench(t)
+	b.run("lock", 0)
+	first, second := elfFile("amd64", "first"), elfFile("amd64", "second")
+	for _, step := range []struct{ agent, line string }{{first, "{from: local}"}, {second, "{from: local, sha256: {amd64: " + hexSum(second) + "}}"}} {
+		installBeside(t, map[string]string{"bin/bootstrap": step.agent})
+		b.edit(agentLine, "  agent: "+step.line+"\n")
+		b.run("lock", 0, " to "+hexSum(step.agent))
+	}
+}
+
+func TestLockReportsDefaultAgent(t *testing.T) {
+	for _, release := range []string{"", "v0.1.0"} {
+		for line, want := range map[string]bool{"": true, "  agent: {from: local}\n": false, agentLine: false} {
+			b := newBench(t)
+			asRelease(t, release)
+			installBeside(t, map[string]string{"bin/bootstrap": elfFile("amd64", "")})
+			b.edit(agentLine, line)
+			if said := b.run("lock", 0); strings.Contains(said, "set spec.agent.from: image") != want {
+				t.Errorf("release %q with %q:\n%s", release, line, said)
+			}
+		}
+	}
+}
+
+func TestRenderSaysThatServeMustRun(t *testing.T) {
+	const note = "keep userdata serve running"
+	b := newBench(t)
+	b.run("lock", 0)
+	if said := b.render(); strings.Contains(said, note) {
+		t.Errorf("the agent is on a web server:\n%.500s", said)
+	}
+	installBeside(t, map[string]string{"bin/bootstrap": elfFile("amd64", "")})
+	b.edit(agentLine, "  agent: {from: local}\n  discovery: [{static: [10.0.0.2]}]\n")
+	b.run("lock", 0)
+	b.render(note)
+	b.run("render --join --ca sha256:"+hexSum("ca"), 0, note)
 }
 
 func TestLockLocalAgentMissing(t *testing.T) {

@@ -28,19 +28,33 @@ func warnOfImage(w io.Writer, c cluster.Cluster, format string) {
 	}
 }
 
+// noteServe says when servers that boot with user-data in this format depend on userdata serve.
+func noteServe(w io.Writer, agent cluster.AgentSource, format string) {
+	if agent.NeedsServe() && format != "iso" && format != "dir" {
+		fmt.Fprintf(w, "note: servers can download the agent only from %s: keep userdata serve running there while they boot\n", strings.Join(agent.URLs, " or "))
+	}
+}
+
 // warnOfUnpinnedAgent warns if the agent is not pinned for some of the servers' architectures.
 func warnOfUnpinnedAgent(w io.Writer, spec cluster.Spec, pinned func(arch string) bool) {
 	all := spec.Architectures()
 	switch with := slices.DeleteFunc(slices.Clone(all), func(arch string) bool { return !pinned(arch) }); len(with) {
 	case len(all):
 	case 0:
-		source := cluster.AgentFromLocal
-		if ownRelease() != "" {
-			source = cluster.AgentFromRelease
-		}
-		fmt.Fprintf(w, "warning: no agent is pinned, so the server image must already contain the agent: for a stock image, set spec.agent.from: %s and run userdata lock\n", source)
+		fmt.Fprintf(w, "warning: no agent is pinned, so the server image must already contain the agent: for a stock image, set spec.agent.from: %s and run userdata lock\n", ownAgentFrom())
 	default:
 		fmt.Fprintf(w, "warning: the agent is pinned only for %[1]s, so the image of any other server must already contain the agent: if all servers are %[1]s, set spec.artifacts.architectures: [%[1]s]\n", strings.Join(with, ", "))
+	}
+}
+
+// noteAgentChange reports each agent pin that the new lock file replaces.
+func (l locker) noteAgentChange(spec cluster.Spec, was, made cluster.Lock) {
+	before, _ := was.Find(cluster.AgentArtifact)
+	after, _ := made.Find(cluster.AgentArtifact)
+	for _, arch := range spec.Architectures() {
+		if from, to := before.For(arch).SHA256, after.For(arch).SHA256; from != "" && to != "" && from != to {
+			fmt.Fprintf(l.Err, "agent %s: the pin changes from sha256 %s to %s; applying it to a running cluster upgrades the agent\n", arch, from, to)
+		}
 	}
 }
 
@@ -48,6 +62,9 @@ func warnOfUnpinnedAgent(w io.Writer, spec cluster.Spec, pinned func(arch string
 func (l locker) warnOfLock(spec cluster.Spec, made cluster.Lock) {
 	agent, pinned := made.Find(cluster.AgentArtifact)
 	warnOfUnpinnedAgent(l.Err, spec, func(arch string) bool { return agent.For(arch).SHA256 != "" })
+	if _, chosen := wantedAgent(spec.WantedWith(cluster.Lock{})); pinned && !chosen && spec.Agent.From == "" {
+		fmt.Fprintf(l.Err, "note: spec.agent.from is not set, so the %s agent is pinned and servers install it; if the server image includes the agent, set spec.agent.from: image\n", agent.AgentFrom())
+	}
 	if pinned && len(agent.URLs) == 0 {
 		fmt.Fprintln(l.Err, "the pinned agent has no URL: deliver it with userdata serve or userdata render --format iso, or bake it into the image")
 	}

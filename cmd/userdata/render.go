@@ -285,6 +285,7 @@ func render(ctx context.Context, s cli.Streams, r renderFlags) error {
 		return err
 	}
 	warnOfImage(s.Err, c, r.format)
+	noteServe(s.Err, c.Spec.Agent, r.format)
 	servers := []userdata.Server{{Name: r.server, Role: member.Role(r.role)}}
 	if r.list != "" {
 		if servers, err = readServers(s, r.list, c); err != nil {

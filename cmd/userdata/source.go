@@ -66,14 +66,8 @@ func (c lively) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// open opens a file; its error names it, and is fs.ErrNotExist when the server
-// says that there is none.
-func (s source) open(ctx context.Context, address string) (io.ReadCloser, error) {
-	body, _, err := s.openAt(ctx, address, 0)
-	return body, err
-}
-
-// openAt is open from an offset. start is 0 if the source cannot resume.
+// openAt opens a file from an offset. start is 0 if the source cannot resume. The error names the
+// file, and is fs.ErrNotExist if the server does not have it.
 func (s source) openAt(ctx context.Context, address string, offset int64) (body io.ReadCloser, start int64, err error) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -135,7 +129,7 @@ func (s source) request(ctx context.Context, address string, offset int64) (*htt
 
 // read returns at most limit bytes of a small file.
 func (s source) read(ctx context.Context, address string, limit int64) ([]byte, error) {
-	body, err := s.open(ctx, address)
+	body, _, err := s.openAt(ctx, address, 0)
 	if err != nil {
 		return nil, err
 	}

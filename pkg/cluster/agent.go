@@ -28,11 +28,16 @@ const (
 	AgentFromImage   = "image"
 )
 
-// Paths of the agent below a mirror: in a release, and as userdata serve offers a local build.
-const (
-	agentReleases  = "github.com/mustermetal/muster/releases/download/VERSION/bootstrap_linux_ARCH"
-	localAgentPath = "muster/local/bootstrap_linux_ARCH"
-)
+// LocalAgentPath is the path below a mirror at which userdata serve offers the agent.
+const LocalAgentPath = "muster/local/bootstrap_linux_ARCH"
+
+// agentReleases is the path of a released agent below a mirror.
+const agentReleases = "github.com/mustermetal/muster/releases/download/VERSION/bootstrap_linux_ARCH"
+
+// NeedsServe reports whether the agent has URLs, and all of them are those of userdata serve.
+func (a AgentSource) NeedsServe() bool {
+	return len(a.URLs) > 0 && !slices.ContainsFunc(a.URLs, func(u string) bool { return !strings.HasSuffix(u, "/"+LocalAgentPath) })
+}
 
 // agentArtifact returns the agent to pin. It returns false if the agent comes from the image, or
 // from a release that neither the cluster file nor the lock file names.
@@ -41,18 +46,18 @@ func (s Spec) agentArtifact(lock Lock) (Artifact, bool) {
 	pin, _ := lock.Find(AgentArtifact)
 	from := s.Agent.From
 	if from == "" && len(s.Agent.SHA256) == 0 { // a sha256 without a source is that of the image's agent
-		from = pin.agentSource()
+		from = pin.AgentFrom()
 	}
 	switch {
 	case len(s.Agent.URLs) > 0:
 		a.URLs = s.Agent.URLs
 	case a.Version != "":
 		a.URLs = s.mirrored(agentReleases, a.Version)
-	case from == AgentFromRelease && pin.agentSource() == AgentFromRelease:
+	case from == AgentFromRelease && pin.AgentFrom() == AgentFromRelease:
 		a.Version, a.URLs = pin.Version, s.mirrored(agentReleases, pin.Version)
 	case from == AgentFromLocal:
 		// A local build is usually for one architecture, so the default of both is not required.
-		a.Local, a.Sums, a.URLs, a.Architectures = true, nil, s.onOwnMirrors(localAgentPath), s.Artifacts.Architectures
+		a.Local, a.Sums, a.URLs, a.Architectures = true, nil, s.onOwnMirrors(LocalAgentPath), s.Artifacts.Architectures
 	default:
 		return Artifact{}, false
 	}
@@ -63,13 +68,13 @@ func (s Spec) agentArtifact(lock Lock) (Artifact, bool) {
 	return a, true
 }
 
-// agentSource returns the value of spec.agent.from that results in this pin, or "" if none does.
-func (p Pin) agentSource() string {
+// AgentFrom returns the value of spec.agent.from that results in this pin, or "" if none does.
+func (p Pin) AgentFrom() string {
 	endsWith := func(path string) bool { return len(p.URLs) > 0 && strings.HasSuffix(p.URLs[0], "/"+path) }
 	switch {
 	case releaseWord.MatchString(p.Version) && endsWith(strings.Replace(agentReleases, "VERSION", p.Version, 1)):
 		return AgentFromRelease
-	case p.Name == AgentArtifact && p.Version == "" && (len(p.URLs) == 0 || endsWith(localAgentPath)):
+	case p.Name == AgentArtifact && p.Version == "" && (len(p.URLs) == 0 || endsWith(LocalAgentPath)):
 		return AgentFromLocal
 	}
 	return ""

@@ -11,9 +11,6 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
-// agentPath is where every mirror has a locally built agent.
-const agentPath = "/muster/local/bootstrap_linux_ARCH"
-
 // File is a pinned file for one architecture.
 type File struct {
 	Name, Arch     string
@@ -56,7 +53,7 @@ func Catalog(c cluster.Cluster) []File {
 func mirrorPath(pin cluster.Pin, spec cluster.Spec) string {
 	switch pin.Name {
 	case cluster.AgentArtifact:
-		return agentPath
+		return "/" + cluster.LocalAgentPath
 	case cluster.AllImages:
 		return "/" + path.Base(pin.URLs[0])
 	}

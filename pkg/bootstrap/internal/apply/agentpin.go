@@ -16,11 +16,28 @@ func unobtainableAgent(was, is cluster.AgentSource, servers func() []member.Stat
 	if len(is.URLs) > 0 || len(is.SHA256) == 0 || len(was.URLs) == 0 && maps.Equal(was.SHA256, is.SHA256) {
 		return ""
 	}
-	pinned := slices.Collect(maps.Values(is.SHA256))
-	for _, s := range servers() {
+	name := outdatedServer(is, servers())
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf("the pinned agent has no URL, so %s cannot upgrade to it: set spec.agent.urls, or add the address of `userdata serve` to spec.artifacts.mirrors, "+
+		"and run `userdata lock`; to keep the current agent, apply the file with spec.agent: {from: image}", name)
+}
+
+// agentUpgradeSteps returns what the operator must do so that servers can download a new agent.
+func agentUpgradeSteps(was, is cluster.AgentSource, servers func() []member.Status) []string {
+	if !is.NeedsServe() || maps.Equal(was.SHA256, is.SHA256) && slices.Equal(was.URLs, is.URLs) || outdatedServer(is, servers()) == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("Servers can download the new agent only from %s. Keep `userdata serve` running there, with the new lock file, until every server has upgraded.", strings.Join(is.URLs, " or "))}
+}
+
+// outdatedServer returns the name of a server that runs an agent other than the pinned one, or "".
+func outdatedServer(agent cluster.AgentSource, servers []member.Status) string {
+	pinned := slices.Collect(maps.Values(agent.SHA256))
+	for _, s := range servers {
 		if s.Agent.SHA256 != "" && !slices.Contains(pinned, s.Agent.SHA256) {
-			return fmt.Sprintf("the pinned agent has no URL, so %s cannot upgrade to it: set spec.agent.urls, or add the address of `userdata serve` to spec.artifacts.mirrors, "+
-				"and run `userdata lock`; to keep the current agent, apply the file with spec.agent: {from: image}", s.Name)
+			return s.Name
 		}
 	}
 	return ""

@@ -54,3 +54,26 @@ func TestFirewallWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestAgentUpgradeSteps(t *testing.T) {
+	const served = "http://10.20.0.5:8080/muster/local/bootstrap_linux_ARCH"
+	pin := func(sum string, urls ...string) cluster.AgentSource {
+		return cluster.AgentSource{SHA256: map[string]string{"amd64": sum}, URLs: urls}
+	}
+	servers := make([]member.Status, 1)
+	servers[0].Name, servers[0].Agent.SHA256 = "w1", "running"
+	for name, tt := range map[string]struct {
+		was, is cluster.AgentSource
+		want    bool
+	}{
+		"upgrade from serve":             {pin("running", served), pin("new", served), true},
+		"upgrade with another URL":       {pin("running", served), pin("new", served, "http://mirror/agent"), false},
+		"first pin of the running agent": {cluster.AgentSource{}, pin("running", served), false},
+		"unchanged pin":                  {pin("new", served), pin("new", served), false},
+	} {
+		got := agentUpgradeSteps(tt.was, tt.is, func() []member.Status { return servers })
+		if strings.Contains(strings.Join(got, " "), "`userdata serve` running") != tt.want {
+			t.Errorf("%s: got %q", name, got)
+		}
+	}
+}

@@ -110,6 +110,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		return r, nil
 	}
 	r.Next = append(r.Next, firewallWarnings(was.Spec, is.Spec, func() []member.Status { return a.planner.servers(ctx) })...)
+	r.Next = append(r.Next, agentUpgradeSteps(was.Spec.Agent, is.Spec.Agent, func() []member.Status { return a.planner.servers(ctx) })...)
 	r.Next = append(r.Next, drain.Warnings(ctx, a.planner.kubernetes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)
 	if err := a.revisions.Check(text); err != nil {
 		return r, fmt.Errorf("%w: this server cannot use the new spec: %w", agent.ErrRefused, err)

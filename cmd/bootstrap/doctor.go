@@ -20,7 +20,7 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-const doctorHelp = `bootstrap doctor checks this server and its connectivity to the others: kernel, disks, metadata,
+const doctorHelp = `bootstrap doctor checks this server and its connectivity to its peers: kernel, disks, metadata,
 clocks, routes, MTU, ports in both directions, Kubernetes and certificates. Each check reports
 ok, warn or fail, with a remedy. The checks are read-only, run in parallel and take at most five
 seconds. The agent is not required, so you can also run the command before the first boot.
@@ -45,7 +45,7 @@ type checkList struct {
 
 var doctorCommand = cli.Command{
 	Name: "doctor", Help: doctorHelp, Root: "the checks read private keys and send pings",
-	Summary: "check this server and its connectivity to the others",
+	Summary: "check this server and its connectivity to other servers",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		config := set.String("config", layout.ClusterFile, "the cluster `file`")
 		all := set.Bool("all", false, "also show checks that passed")

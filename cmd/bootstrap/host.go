@@ -25,7 +25,7 @@ Exit codes: 0 success, 1 failed, 64 usage error, 77 not root.
 
 var hostCommand = cli.Command{
 	Name: "host", Help: hostHelp, Hidden: true, Root: "it changes the operating system's configuration",
-	Summary: "change the operating system for the agent (muster-host.service)",
+	Summary: "apply host changes that the agent requests (muster-host.service)",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		dir := set.String("for-agent", layout.HostRequests, "the `directory` with the agent's request")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
@@ -67,7 +67,7 @@ var openPortsCommand = cli.Command{
 			case s.JSON:
 				return json.NewEncoder(s.Out).Encode(map[string]any{"commands": append([]string{}, commands...), "applied": *yes})
 			case len(commands) == 0:
-				fmt.Fprintln(s.Out, "Nothing to change: no active ufw or firewalld lacks muster's rules.")
+				fmt.Fprintln(s.Out, "Nothing to change: ufw and firewalld are inactive or already have muster's rules.")
 			case *yes:
 				fmt.Fprintln(s.Out, "Opened the cluster's ports.")
 			default:

@@ -18,7 +18,7 @@ const approveHelp = `bootstrap approve admits a server that is waiting for appro
 If the join policy is closed, run the command on a control plane with the fingerprint of the
 server's key. Get the fingerprint from bootstrap status on the waiting server.
 
-If the join policy is open, pass a hardware ID to admit a server beyond the expected number.
+If the join policy is open, pass a hardware ID to admit a server beyond spec.servers.expect.
 bootstrap status on a control plane lists the waiting servers.
 
 If a server is waiting because too few cluster members are up to confirm the cluster CA, run the

@@ -23,7 +23,7 @@ func TestMemberCommands(t *testing.T) {
 		{"remove a b", cli.Usage, "unexpected argument"},
 		{"approve " + hw, cli.Unavailable, "the directory on this server is unavailable"},
 		{"remove --yes cp3", cli.Unavailable, "the directory on this server is unavailable"},
-		{"approve --ca sha256:" + id("0") + id("1"), cli.Unavailable, "fence is still starting"},
+		{"approve --ca sha256:" + id("0") + id("1"), cli.Unavailable, "not ready to vote yet"},
 	} {
 		socket := agentAt(t, localHandler(quiet.Server(t)).ServeHTTP)
 		args := strings.Fields(test.line)

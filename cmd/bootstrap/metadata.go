@@ -188,7 +188,7 @@ func readDocuments(platform, path string) (shape.Documents, error) {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("--file: %w", err))
 	}
 	if at := deeper(docs, s.Documents[0]); at != "" {
-		return nil, cli.Exit(cli.Data, fmt.Errorf("--file %s does not contain %s; specify the directory that does: %s", path, s.Documents[0], filepath.Join(path, at)))
+		return nil, cli.Exit(cli.Data, fmt.Errorf("--file %s does not contain %s; use this directory instead: %s", path, s.Documents[0], filepath.Join(path, at)))
 	}
 	return docs, nil
 }

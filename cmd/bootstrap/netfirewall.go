@@ -10,9 +10,9 @@ import (
 	"github.com/mustermetal/muster/pkg/machine"
 )
 
-const netFirewallHelp = `bootstrap net firewall prints the rules and counters of the nftables table inet muster, as the
-kernel holds them. The output has the format of nft list table, but nft need not be installed.
-If another program added an expression that muster does not use, it is shown raw, in brackets.
+const netFirewallHelp = `bootstrap net firewall prints the rules and counters of the nftables table inet muster, read
+from the kernel. The output has the same format as nft list table, but nft is not required.
+Unrecognised expressions that other programs have added are shown in raw form, in brackets.
 
 Usage: bootstrap net firewall
 
@@ -34,7 +34,7 @@ var netFirewallCommand = cli.Command{
 				return err
 			}
 			if table == "" {
-				fmt.Fprintf(s.Err, "bootstrap net firewall: the table inet %s does not exist; bootstrap net status shows whether it should\n", machine.FirewallTable)
+				fmt.Fprintf(s.Err, "bootstrap net firewall: the table inet %s does not exist; run bootstrap net status to check whether the firewall is enabled\n", machine.FirewallTable)
 			}
 			_, err = io.WriteString(s.Out, table)
 			return err

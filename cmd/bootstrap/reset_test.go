@@ -141,7 +141,7 @@ remove /var/lib/muster/directory
 remove /var/lib/muster/device.json
 remove /run/muster/announce.json
 remove /var/lib/muster/directory-e0-g0.made
-remove /var/lib/muster/elect (this server's vote and instance ID)
+remove /var/lib/muster/elect (this server's election state and instance ID)
 DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.
 Dry run: nothing was changed. Add --yes to proceed.
 `

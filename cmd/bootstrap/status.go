@@ -171,7 +171,7 @@ func writeRemarks(w io.Writer, s member.Status) {
 	}
 	explained := s.States().Restoring || s.States().EtcdRejoining // why its API server is away
 	if v := s.Network.Services; v != nil && !v.LostSince.IsZero() && !explained {
-		fmt.Fprintf(w, "%s: the Kubernetes API has been unreachable for %s; still announcing the last known Services: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
+		fmt.Fprintf(w, "%s: the Kubernetes API has been unreachable for %s; still announcing the last known Service addresses: %s\n", name, s.Time.Sub(v.LostSince).Truncate(time.Second), oneLine(v.Lost))
 	}
 	if a := s.Assigning; a != nil && a.IsFailing() && !explained {
 		fmt.Fprintf(w, "%s: Service address assignment has been failing for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))

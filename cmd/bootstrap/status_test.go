@@ -81,7 +81,7 @@ func situations() map[string][]member.Status {
 	joiner.Waiting = "the join turn (control planes join one at a time)"
 	joiner.Problem = "the join turn is held by cp3: not ready\n10.99.14.13: connection refused"
 	off := member.Status{Member: member.Member{Inst: id("c"), HW: id("d"), Name: "w1", Address: netip.MustParseAddr("10.99.14.15"), Role: member.Worker, Phase: member.Joining},
-		Problem: "unreachable; last seen in phase joining: check that it is powered on and can reach 10.99.14.9"}
+		Problem: "unreachable; last seen in phase joining: check that the server is powered on and can reach 10.99.14.9"}
 
 	later := decreed("sealed")
 	later.Epoch = 1

@@ -16,7 +16,7 @@ func writeDownloads(w io.Writer, server string, downloads []member.Download) {
 	for _, d := range downloads {
 		source := "downloading from " + d.From
 		if d.Waiting {
-			source = "waiting for " + d.From + " to share"
+			source = "waiting to download from " + d.From
 		}
 		bySource[source] = append(bySource[source], d.Name)
 	}

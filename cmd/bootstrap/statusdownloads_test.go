@@ -17,7 +17,7 @@ func TestDownloadsAreGroupedBySource(t *testing.T) {
 	})
 	const want = `w1: downloading from http://10.0.0.9:8080: runc
 w1: downloading from server 10.0.0.2: kubeadm
-w1: waiting for server 10.0.0.2 to share: containerd, kubelet
+w1: waiting to download from server 10.0.0.2: containerd, kubelet
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)

@@ -27,7 +27,7 @@ FILE:LINE:COL: PATH: MESSAGE (HINT), with its position marked in the source line
 Warnings do not prevent the file from being used.
 If there are no errors, a summary is printed: servers, quorum and user-data size.
 
-Use --join for the file of a cluster that has already formed, which may have more
+Use --join if the cluster has already formed. In that case, the file can specify more
 control planes than founding servers.
 
 Examples:
@@ -41,7 +41,7 @@ or lock file is invalid or missing.
 	Flags: func(set *flag.FlagSet) cli.Run {
 		file := fileFlag(set)
 		lock := lockFlag(set)
-		join := set.Bool("join", false, "validate the file of an existing cluster, for bootstrap apply and render --join")
+		join := set.Bool("join", false, "validate the file for an existing cluster, as used by bootstrap apply and render --join")
 		limit := limitFlag(set)
 		set.String("o", "text", "the output `format`: text or json")
 		return func(_ context.Context, s cli.Streams, names []string) error {
@@ -282,13 +282,13 @@ func (s summary) String() string {
 	case s.Announced:
 		line("endpoint", "%s, announced by the control planes", s.Endpoint)
 	default:
-		line("endpoint", "%s, routed to the control planes externally", s.Endpoint)
+		line("endpoint", "%s, managed externally (for example, by a load balancer)", s.Endpoint)
 	}
 	switch {
 	case s.AgentURLs > 0:
 		line("agent", "downloaded from %s, pinned for %s", count(s.AgentURLs, "URL"), strings.Join(s.AgentPinned, " and "))
 	case len(s.AgentPinned) > 0:
-		line("agent", "no URL: must come from userdata serve, an ISO or the image; pinned for %s", strings.Join(s.AgentPinned, " and "))
+		line("agent", "no download URL: must be provided by userdata serve, an ISO or the server image; pinned for %s", strings.Join(s.AgentPinned, " and "))
 	case s.agentFrom == cluster.AgentFromRelease || s.agentFrom == cluster.AgentFromLocal:
 		line("agent", "not pinned yet (run userdata lock)")
 	default:

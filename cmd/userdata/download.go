@@ -29,7 +29,7 @@ func openDownloads(warnings io.Writer) (dir downloadDir, cleanup func(), err err
 	if err == nil {
 		return downloadDir(path), func() {}, nil
 	}
-	fmt.Fprintf(warnings, "warning: downloads are not kept, because the download cache is unusable: %v\n", err)
+	fmt.Fprintf(warnings, "warning: downloads will not be cached because the cache directory is unusable: %v\n", err)
 	path, err = os.MkdirTemp("", "userdata-")
 	return downloadDir(path), func() { _ = os.RemoveAll(path) }, err
 }

@@ -172,7 +172,7 @@ func TestLockRepairsTheCache(t *testing.T) {
 func TestLockWithoutCache(t *testing.T) {
 	b := newBench(t)
 	t.Setenv("XDG_CACHE_HOME", filepath.Join(b.dir, "cluster.yaml"))
-	b.run("lock", 0, "warning: downloads are not kept", "wrote cluster.lock.yaml")
+	b.run("lock", 0, "warning: downloads will not be cached", "wrote cluster.lock.yaml")
 }
 
 func TestLockBucketAnswers403(t *testing.T) {
@@ -341,7 +341,7 @@ func TestLockProgress(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		stop()
 		want := "0 of 2 done, 3 MB read; waiting for kubeadm amd64, kubelet amd64\n" +
-			"1 of 2 done, 3 MB read; waiting for kubelet amd64\n  retrying after: unexpected EOF\n"
+			"1 of 2 done, 3 MB read; waiting for kubelet amd64\n  retrying after error: unexpected EOF\n"
 		if diff := cmp.Diff(want, out.String()); diff != "" {
 			t.Error(diff)
 		}

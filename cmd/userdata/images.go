@@ -26,7 +26,7 @@ import (
 // it writes into dir.
 func (l locker) withImages(ctx context.Context, spec cluster.Spec, was, lock cluster.Lock, dir string) (cluster.Lock, error) {
 	if _, taken := lock.Find(cluster.AllImages); taken {
-		return lock, cli.Exit(cli.Data, fmt.Errorf("an archive in spec.artifacts.images would be pinned as %s, which is reserved for --images; rename the archive", cluster.AllImages))
+		return lock, cli.Exit(cli.Data, fmt.Errorf("an archive in spec.artifacts.images has the artifact name %s, which is reserved for --images; rename the archive", cluster.AllImages))
 	}
 	images, err := l.neededImages(ctx, spec, was, lock)
 	if err != nil {
@@ -114,7 +114,7 @@ func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) 
 	case a.File != "":
 		data, err := os.ReadFile(filepath.Join(l.source.from, a.File))
 		if err != nil {
-			return "", fmt.Errorf("%w; this is a path in the server image: copy the file to the same path on this machine, or under --from", err)
+			return "", fmt.Errorf("%w; the add-on refers to a file in the server image: copy the file to the same path on this machine, or under the --from directory", err)
 		}
 		return string(data), nil
 	}

@@ -27,16 +27,16 @@ NAME.secret (0600) contains the secret that servers use to form the cluster.
 NAME.invite-key (0600) contains the key that signs invitations for servers added later.
 The command never prompts or overwrites a file.
 
-With --inventory, the cluster file describes the servers in a CSV file, and has pod and
-Service ranges that avoid their networks. The columns mac and role are optional:
+With --inventory, the servers are read from a CSV file, and the pod and Service ranges
+are chosen to avoid the servers' networks. The mac and role columns are optional:
 
   name,address,mac,role
   cp1,10.20.0.11/24,52:54:00:12:34:01,control-plane
   w1,10.20.0.21/24,52:54:00:12:34:02,worker
 
-With --platform, the file has the sections that the platform requires. Without either
+With --platform, cluster.yaml includes the settings for that platform. Without either
 flag, it describes a rack with Packet metadata and BGP. Lines that you must edit are
-marked CHANGE. Several control planes require a shared address, such as --endpoint.
+marked CHANGE. Multiple control planes need a shared API server address (see --endpoint).
 
 Examples:
   userdata init lab --inventory servers.csv --ssh-key ~/.ssh/id_ed25519.pub --serve 10.20.0.5:8080
@@ -103,8 +103,8 @@ func initialise(s cli.Streams, dir string, o scaffold.Options) (err error) {
 		fmt.Fprintf(s.Err, "userdata init: warning: %s\n", warning)
 	}
 	_, err = fmt.Fprintf(s.Out, `wrote %s: %s
-wrote %s: included in the user-data; keep it out of version control
-wrote %s: signs invitations; keep it private
+wrote %s: the cluster secret; keep it out of version control
+wrote %s: the signing key for invitations; keep it private
 %s`, spec, remainingEdits(file, c.Spec), key, inviteKey, nextSteps(dir, o, c.Spec))
 	return err
 }
@@ -163,7 +163,7 @@ func nextSteps(dir string, o scaffold.Options, spec cluster.Spec) string {
 		text.WriteString("No SSH key was added. Unless your image or provider installs one, set spec.ssh.authorizedKeys (--ssh-key).\n")
 	}
 	if o.AgentFrom == cluster.AgentFromLocal && o.Serve == "" {
-		text.WriteString("This userdata is not a release, so servers need its agent from userdata serve (--serve), render --format iso or their image.\n")
+		text.WriteString("This is a development build, so its agent is not published. Provide the agent with userdata serve (--serve) or userdata render --format iso, or include it in the server image.\n")
 	}
 	text.WriteString("next:\n")
 	if !unquotedPath.MatchString(dir) {

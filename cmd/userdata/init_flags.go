@@ -30,8 +30,8 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 	set.IntVar(&o.ControlPlanes, "control-planes", 0, "the number `K` of control planes among those servers (default: from the inventory, or 3; 1 for fewer than 3 servers)")
 	set.StringVar(&o.Serve, "serve", "", "the `ADDR:PORT` at which booting servers can reach userdata serve")
 	set.StringVar(&o.Endpoint, "endpoint", "", "the `HOST:PORT` of your load balancer for the API server")
-	set.StringVar(&o.Architecture, "arch", "", "the servers' `architecture`: amd64 or arm64 (default: both for a release, otherwise this machine's)")
-	set.Func("ssh-key", "a public key `file` whose keys can log in to the servers; can be repeated", func(file string) error {
+	set.StringVar(&o.Architecture, "arch", "", "the servers' `architecture`: amd64 or arm64 (default: both in a release build, otherwise this machine's architecture)")
+	set.Func("ssh-key", "an SSH public key `file` to authorise on the servers; can be repeated", func(file string) error {
 		keyFiles = append(keyFiles, file)
 		return nil
 	})
@@ -117,7 +117,7 @@ func checkReachable(warnings io.Writer, flagName, value, example string) error {
 		return fmt.Errorf("%s: servers cannot connect to %s; use an address that they can reach, such as %s", flagName, host, example)
 	case a.IsLoopback() || host == "localhost":
 		_, port, _ := net.SplitHostPort(value)
-		fmt.Fprintf(warnings, "userdata init: warning: %s: %s is a loopback address, so each server will connect to its own port %s\n", flagName, host, port)
+		fmt.Fprintf(warnings, "userdata init: warning: %s: %s is a loopback address, so each server will connect to itself on port %s\n", flagName, host, port)
 	}
 	return nil
 }

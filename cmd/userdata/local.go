@@ -20,7 +20,7 @@ func localAgent(arch string) (string, error) {
 		self, err = filepath.EvalSymlinks(self)
 	}
 	if err != nil {
-		return "", fmt.Errorf("finding the directory of userdata: %w", err)
+		return "", fmt.Errorf("locating the userdata binary: %w", err)
 	}
 	dir, name := filepath.Dir(self), "bootstrap_linux_"+arch
 	if path := filepath.Join(dir, name); isFile(path) {
@@ -35,7 +35,7 @@ func localAgent(arch string) (string, error) {
 			return path, nil
 		}
 	}
-	remedy := "copy " + name + " from make dist to that directory"
+	remedy := "copy " + name + " (built by make dist) to that directory"
 	if runtime.GOOS == "linux" && runtime.GOARCH == arch {
 		remedy = "run make build, install the muster-bootstrap package, or " + remedy
 	}

@@ -19,19 +19,19 @@ import (
 
 var lockCommand = cli.Command{
 	Name: "lock", Args: "[-f FILE] [--lock FILE] [--from DIR] [--images] [--registry HOST] [--update] [--check | --list]", Words: cli.Any,
-	Summary: "pin the artifacts that servers install by sha256 in a lock file",
+	Summary: "write a lock file with the sha256 of each artifact that servers install",
 	Help: `Downloads kubeadm, kubelet and kubectl for spec.kubernetes.version, containerd, runc,
 the CNI plugins, crictl, the agent and the files listed in spec.artifacts, for each
 architecture. Verifies each file against its published checksum, and writes
 cluster.lock.yaml next to cluster.yaml. If a file is unavailable or fails verification,
 nothing is written. Commit the lock file: userdata check and userdata render read it.
 
-Verified files are kept in muster/downloads in your cache directory, where userdata
-serve finds them, and are not downloaded again. Interrupted downloads are resumed,
+Verified files are cached in muster/downloads under your user cache directory, for use by
+userdata serve and later runs. Interrupted downloads are resumed,
 transient errors are retried, and a mirror that does not respond is skipped.
 
-spec.agent.from selects the agent: the release of this userdata, the local bootstrap
-binary that is installed next to it, or the one in the server image. The lock file keeps
+spec.agent.from selects the agent: the release that matches this program, the bootstrap
+binary in the same directory as this program, or the agent in the server image. The
 its agent and its default versions until you pass --update. A local agent is also
 replaced if the download cache no longer has the pinned build.
 
@@ -67,7 +67,7 @@ or lock file is invalid or missing, or a file fails verification.
 		check := set.Bool("check", false, "compare the lock file with the published files, without writing it")
 		list := set.Bool("list", false, "print the URLs of all files and their checksums, one per line")
 		images := set.Bool("images", false, "pin all container images and save them to archives")
-		update := set.Bool("update", false, "pin the agent and default versions of this userdata, instead of keeping those in the lock file")
+		update := set.Bool("update", false, "update the pinned agent and component versions to the defaults of this muster release")
 		registry := set.String("registry", "", "pull all images from this `host` (port and path are optional), as HOST/registry.k8s.io/pause")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -200,7 +200,7 @@ func (l locker) spec(file string) (cluster.Spec, error) {
 // list prints what a mirror must hold.
 func (l locker) list(spec cluster.Spec, wanted []cluster.Artifact) error {
 	for _, i := range spec.Network.Images() {
-		fmt.Fprintf(l.Err, "skipping container image %s: only files are listed\n", i)
+		fmt.Fprintf(l.Err, "skipping container image %s: --list prints only file URLs\n", i)
 	}
 	var lines []string
 	if spec.Network.PodNetwork == cluster.PodNetworkCalico {
@@ -254,7 +254,7 @@ func firstDifference(old, data []byte) string {
 	a, b := strings.Split(string(old), "\n"), strings.Split(string(data), "\n")
 	for i := range max(len(a), len(b)) {
 		if i >= len(a) {
-			return fmt.Sprintf("the file ends before %q", strings.TrimSpace(b[i]))
+			return fmt.Sprintf("missing line %q at the end of the file", strings.TrimSpace(b[i]))
 		}
 		if i >= len(b) || a[i] != b[i] {
 			return fmt.Sprintf("line %d: %q", i+1, strings.TrimSpace(a[i]))

@@ -77,7 +77,7 @@ func (l locker) wanted(spec cluster.Spec, was cluster.Lock) ([]cluster.Artifact,
 	case release != "" && (byDefault || spec.Agent.From == cluster.AgentFromRelease):
 		spec.Artifacts.Versions.Agent = release
 	case spec.Agent.From == cluster.AgentFromRelease:
-		return nil, cli.Exit(cli.Data, errors.New("spec.agent.from is release, but this userdata was built from source: set spec.artifacts.versions.agent to a release tag, or set from: local"))
+		return nil, cli.Exit(cli.Data, errors.New("spec.agent.from is release, but the userdata binary was built from source: set spec.artifacts.versions.agent to a release tag, or set spec.agent.from: local"))
 	case byDefault && hasLocalAgents(spec):
 		spec.Agent.From = cluster.AgentFromLocal
 	case byDefault && pinned:

@@ -169,7 +169,7 @@ func TestLockLocalAgentWithoutMirror(t *testing.T) {
 		b.write("mirror"+path, content)
 	}
 	b.run("lock --from "+b.dir+"/mirror", 0, "the pinned agent has no URL")
-	b.run("check", 0, "no URL: must come from userdata serve")
+	b.run("check", 0, "no download URL: must be provided by userdata serve")
 	b.render("MUSTER_URLS=''", "warning: the pinned agent has no URL")
 }
 
@@ -190,7 +190,7 @@ func TestLockPinsOwnRelease(t *testing.T) {
 			b.files[path+"v0.1.0/SHA256SUMS"] = hexSum(agent) + "  bootstrap_linux_amd64\n" + hexSum(elfFile("arm64", "v0.1.0")) + "  bootstrap_linux_arm64\n"
 			newer := asRelease(t, "v0.2.0")
 			installBeside(t, map[string]string{"bin/bootstrap": newer})
-			b.run("lock --check", 0, "keeps agent v0.1.0, but this userdata defaults to v0.2.0")
+			b.run("lock --check", 0, "still pins agent v0.1.0, but this muster release defaults to v0.2.0")
 			b.run("lock --update", 0)
 			b.expectCached(newer)
 			b.render(hexSum(newer))
@@ -201,7 +201,7 @@ func TestLockPinsOwnRelease(t *testing.T) {
 func TestLockReleaseFromSourceBuild(t *testing.T) {
 	b := newBench(t)
 	b.edit(agentLine, "  agent: {from: release}\n")
-	b.run("lock", cli.Data, "this userdata was built from source")
+	b.run("lock", cli.Data, "the userdata binary was built from source")
 }
 
 func TestLockTakesAgentChecksumFromClusterFile(t *testing.T) {
@@ -245,7 +245,7 @@ func TestLockFileOfEarlierRelease(t *testing.T) {
 			}
 			b.edit(agentLine, tt.agent)
 			b.write("cluster.lock.yaml", strings.ReplaceAll(tt.lock, "http://mirror", b.server.URL))
-			b.run("lock --check", 0, "keeps containerd v2.3.4, but this userdata defaults to v2.3.8", "keeps runc v1.4.3")
+			b.run("lock --check", 0, "still pins containerd v2.3.4, but this muster release defaults to v2.3.8", "still pins runc v1.4.3")
 			b.run("lock", 0, "is up to date")
 			b.run("lock --list", 0, "containerd-2.3.4-linux-amd64")
 			b.render(tt.want, "containerd-2.3.4-linux-ARCH")

@@ -60,7 +60,7 @@ func (p *lockProgress) report() {
 	fmt.Fprintf(p.out, "%d of %d done, %d MB read; waiting for %s\n", p.done, p.total, p.bytes/1e6,
 		cmp.Or(strings.Join(slices.Sorted(maps.Keys(p.active)), ", "), "the list of container images"))
 	if p.retried != nil {
-		fmt.Fprintf(p.out, "  retrying after: %v\n", p.retried)
+		fmt.Fprintf(p.out, "  retrying after error: %v\n", p.retried)
 		p.retried = nil
 	}
 }

@@ -21,7 +21,7 @@ func warnOfImage(w io.Writer, c cluster.Cluster, format string) {
 	warnOfUnpinnedAgent(w, c.Spec, pinned)
 	if len(agent.SHA256) > 0 && len(agent.URLs) == 0 && format != "iso" && format != "dir" {
 		fmt.Fprintln(w, "warning: the pinned agent has no URL, so servers cannot download it with this user-data: "+
-			"boot them from userdata serve or --format iso, bake the agent into the image, or set spec.agent.urls")
+			"use userdata serve or --format iso, bake the agent into the image, or set spec.agent.urls")
 	}
 	if len(c.Lock) == 0 {
 		fmt.Fprintln(w, "warning: no lock file found, so the server image must already contain Kubernetes, containerd and runc: run userdata lock")
@@ -43,7 +43,7 @@ func warnOfUnpinnedAgent(w io.Writer, spec cluster.Spec, pinned func(arch string
 	case 0:
 		fmt.Fprintf(w, "warning: no agent is pinned, so the server image must already contain the agent: for a stock image, set spec.agent.from: %s and run userdata lock\n", ownAgentFrom())
 	default:
-		fmt.Fprintf(w, "warning: the agent is pinned only for %[1]s, so the image of any other server must already contain the agent: if all servers are %[1]s, set spec.artifacts.architectures: [%[1]s]\n", strings.Join(with, ", "))
+		fmt.Fprintf(w, "warning: the agent is pinned only for %[1]s, so server images for other architectures must already contain the agent: if all servers are %[1]s, set spec.artifacts.architectures: [%[1]s]\n", strings.Join(with, ", "))
 	}
 }
 
@@ -74,9 +74,9 @@ func (l locker) warnOfLock(spec cluster.Spec, made cluster.Lock) {
 		switch pin, _ := made.Find(a.Name); {
 		case a.Local:
 		case pin.Version != a.Version:
-			fmt.Fprintf(l.Err, "warning: the lock file keeps %s %s, but this userdata defaults to %s: run userdata lock --update\n", a.Name, cmp.Or(pin.Version, "from a local build"), a.Version)
+			fmt.Fprintf(l.Err, "warning: the lock file still pins %s %s, but this muster release defaults to %s: run userdata lock --update\n", a.Name, cmp.Or(pin.Version, "from a local build"), a.Version)
 		case !slices.Equal(pin.URLs, a.URLs):
-			fmt.Fprintf(l.Err, "warning: the lock file keeps the dynamically linked %s, which requires glibc 2.35: run userdata lock --update to pin the static build\n", a.Name)
+			fmt.Fprintf(l.Err, "warning: the lock file still pins the dynamically linked %s, which requires glibc 2.35: run userdata lock --update to pin the static build\n", a.Name)
 		}
 	}
 }

@@ -254,7 +254,7 @@ func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
 		p := absentPlan{Absent: a.Absent, Forms: a.Forms, ByMajority: a.ByMajority}
 		p.Comes, p.Do = f.comesTo(a)
 		if a.Forms != election.Never && found > 0 && a.Absent >= found {
-			p.Note = fmt.Sprintf("requires at least one of the %d servers in spec.discovery, so that the others can find each other", found)
+			p.Note = fmt.Sprintf("requires at least one of the %d servers in spec.discovery to be up, for peer discovery", found)
 		}
 		if a.Forms == election.Depends && e.N < f.Servers {
 			p.Note = fmt.Sprintf("if %d of the %d electors are up", e.Q, e.N)
@@ -304,11 +304,11 @@ func (f *forecast) comesTo(a election.Absence) (comes, do string) {
 	case a.ControlPlanes[1] == 0:
 		return "cluster cannot form: no running server is eligible as a control plane", "power on an eligible server (" + f.Eligible + ")"
 	case a.ByMajority != election.Never:
-		return comes, fmt.Sprintf("power on %d more; if you cannot, run `bootstrap quorum --majority` on a waiting server to lower the quorum to %d", a.Missing, f.Majority)
+		return comes, fmt.Sprintf("power on %d of the absent servers; if you cannot, run `bootstrap quorum --majority` on a waiting server to lower the quorum to %d", a.Missing, f.Majority)
 	}
-	do = fmt.Sprintf("power on %d more", a.Missing)
+	do = fmt.Sprintf("power on %d of the absent servers", a.Missing)
 	if f.Majority < f.Quorum {
-		do += fmt.Sprintf(", or power on %d and run `bootstrap quorum --majority`", a.Missing-(f.Quorum-f.Majority))
+		do += fmt.Sprintf(", or power on %d of them and run `bootstrap quorum --majority`", a.Missing-(f.Quorum-f.Majority))
 	}
 	return comes, do + "; if you cannot, start over: run `userdata init`, lower spec.servers.expect, and reinstall the servers"
 }

@@ -149,7 +149,7 @@ func TestListNamesImages(t *testing.T) {
 	b.write("cluster.yaml", strings.Replace(strings.ReplaceAll(lockedSpec, "@MIRROR@", b.server.URL), "  kubernetes:", "  network: {podNetwork: flannel}\n  kubernetes:", 1))
 	code, stdout, stderr := b.userdata("lock", "--list")
 	for _, i := range (cluster.Network{PodNetwork: cluster.PodNetworkFlannel}).Images() {
-		if code != 0 || !strings.Contains(stderr, "skipping container image "+i.String()+": only files are listed\n") || strings.Contains(stdout, i.Repository) {
+		if code != 0 || !strings.Contains(stderr, "skipping container image "+i.String()+": --list prints only file URLs\n") || strings.Contains(stdout, i.Repository) {
 			t.Errorf("code %d, %s; listed:\n%s\nsaid:\n%s", code, i, stdout, stderr)
 		}
 	}

@@ -27,7 +27,7 @@ store it where only you can read it.
 
 All formats produce the same result on the server:
   cloud-config  for cloud-init
-  script        POSIX sh, for other script runners, or if cloud-init lacks modules
+  script        POSIX sh, for other provisioning tools, or a minimal cloud-init
   mime          compressed cloud-config, for cloud-init on platforms with small size limits
   ignition      Ignition 3.4, for Flatcar, Fedora CoreOS and other systems without cloud-init
   dir           a directory tree, for an image: bootstrap bake --user-data DIR
@@ -171,7 +171,7 @@ func (r *renderFlags) check() error {
 	case disk && r.list != "" && r.dir == "":
 		return wrong("--format iso with --per-server requires --output-dir, the directory to write the images to")
 	case disk && r.dir == "" && stdoutIsTerminal():
-		return wrong("--format iso writes binary data, but standard output is a terminal: redirect it, as in > cidata.iso")
+		return wrong("--format iso writes binary data, but standard output is a terminal: redirect the output to a file, such as cidata.iso")
 	case !slices.Contains(layout.Prefixes, r.options.Prefix):
 		return wrong("--prefix %q: expected one of %v", r.prefix, layout.Prefixes)
 	case tree && r.dir == "":

@@ -35,7 +35,7 @@ func (r *resolution) resolve(ctx context.Context) (cluster.Digest, error) {
 	if err := r.cache(ctx, digest.SHA256); ctx.Err() != nil {
 		return digest, ctx.Err()
 	} else if err != nil {
-		r.notes = append(r.notes, fmt.Sprintf("pinned, but not in the download cache, which userdata serve and render --format iso read: %v", err))
+		r.notes = append(r.notes, fmt.Sprintf("pinned, but not in the download cache (needed by userdata serve and userdata render --format iso): %v", err))
 	}
 	return digest, nil
 }

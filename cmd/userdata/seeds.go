@@ -36,9 +36,9 @@ func (r renderFlags) newSeed(c cluster.Cluster, server userdata.Server) (seed.Se
 func (r renderFlags) noteNetwork(w io.Writer, seeds []seed.Seed) {
 	switch static := slices.ContainsFunc(seeds, func(s seed.Seed) bool { return s.Network != nil }); {
 	case static && len(r.dns) == 0:
-		fmt.Fprintln(w, "warning: the seeds configure static addresses but no name server, so servers may be unable to resolve registry and mirror names: add --dns ADDRESS")
+		fmt.Fprintln(w, "warning: the NoCloud seeds configure static addresses but no name server, so servers may be unable to resolve registry and mirror names: add --dns ADDRESS")
 	case !static && len(r.dns) > 0:
-		fmt.Fprintln(w, "warning: --dns has no effect, because no seed has a static network configuration: that requires a per-server seed, and match.mac and a gateway in spec.static")
+		fmt.Fprintln(w, "warning: --dns has no effect, because no NoCloud seed has a static network configuration; to generate one, use per-server seeds and set match.mac and a gateway in spec.static")
 	}
 }
 

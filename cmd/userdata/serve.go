@@ -37,10 +37,10 @@ serial number. Seeds contain the secret and are sent unencrypted, so keep their 
 private and use a network that you trust. The URLs stay the same when you restart the
 command, unless the secret changes or --for creates an invitation.
 
-The command only listens on one address. The default is the first http mirror in
+The command listens on a single address. The default is the first http mirror in
 spec.artifacts.mirrors whose IP address belongs to this machine.
 
-Files come from the download cache that userdata lock fills. Missing files are
+Files are served from the cache that userdata lock populates. Missing files are
 downloaded once, or read from --from. Only files that match their sha256 are served.
 
 Examples:
@@ -214,7 +214,7 @@ func (o *serveOutput) listening(base string, server *serve.Server) {
 	o.print(struct {
 		serveEvent
 		URL string `json:"url"`
-	}{newEvent("listening"), base}, "Listening on %s. Press Ctrl-C to stop.\nBoot each server with its kernel argument or SMBIOS serial number (quote it in GRUB):", base)
+	}{newEvent("listening"), base}, "Listening on %s. Press Ctrl-C to stop.\nBoot each server with its value below as a kernel argument (quoted in GRUB) or as the SMBIOS serial number:", base)
 	const shared = "(any server)"
 	width := len(shared)
 	for _, one := range server.Seeds {

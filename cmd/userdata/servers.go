@@ -110,7 +110,7 @@ func noteServers(w io.Writer, servers []userdata.Server, spec cluster.Spec) {
 		return
 	}
 	if n := len(servers); n != spec.Servers.Expect {
-		fmt.Fprintf(w, "userdata render: warning: %s in the list, but the cluster expects %d (spec.servers.expect)\n", count(n, "server"), spec.Servers.Expect)
+		fmt.Fprintf(w, "userdata render: warning: the list has %s, but the cluster expects %d (spec.servers.expect)\n", count(n, "server"), spec.Servers.Expect)
 	}
 	planes, open := 0, 0
 	for _, s := range servers {

@@ -94,13 +94,13 @@ func ask(ctx context.Context, peer plan.Peer, as uint32, id netip.Addr) (notific
 	}
 	conn, err := dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(peer.Address, bgp.BGP_PORT).String())
 	if err != nil {
-		return notification{}, fmt.Errorf("probing router %s for the reason that it rejects the BGP session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probing router %s to determine why it rejects the BGP session: %w", peer.Address, err)
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	note, err := converse(conn, peer, as, id)
 	if err != nil {
-		return notification{}, fmt.Errorf("probing router %s for the reason that it rejects the BGP session: %w", peer.Address, err)
+		return notification{}, fmt.Errorf("probing router %s to determine why it rejects the BGP session: %w", peer.Address, err)
 	}
 	return note, nil
 }

@@ -85,7 +85,7 @@ func (c conditions) against(s plan.ServiceAddress) string {
 	case s.HealthURL != "" && c.pods[s.HealthURL].against(s.HealthURL) != "":
 		return c.pods[s.HealthURL].against(s.HealthURL)
 	case rest > 0:
-		return fmt.Sprintf("flapped %d times: will be announced again in %v", c.past[s.Prefix].withdrawn, rest.Round(time.Second))
+		return fmt.Sprintf("the route flapped %d times and will be announced again in %v", c.past[s.Prefix].withdrawn, rest.Round(time.Second))
 	}
 	return ""
 }

@@ -64,7 +64,7 @@ func TestDue(t *testing.T) {
 		{"it rests", func(c *conditions) {
 			c.plan.Services = services(svc(1))
 			c.past = past{svc(1): {withdrawn: 3, last: now.Add(-3 * time.Second)}}
-		}, both, []string{"flapped 3 times: will be announced again in 5s"}},
+		}, both, []string{"the route flapped 3 times and will be announced again in 5s"}},
 	} {
 		p := goodPlan()
 		p.Prefixes = both

@@ -89,7 +89,7 @@ func check(p plan.Announcement) error {
 	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in a version %d plan, but requires version %d", p.Version, plan.ServicesVersion)
 	bad(p.RouterID.Is4() && !p.RouterID.IsUnspecified(), "routerID %q, expected an IPv4 address", p.RouterID)
 	bad(p.AS != 0, `field "as" is 0, expected this server's AS number`)
-	bad(len(p.Peers) > 0, "no peers: the metadata has no bgp_neighbors for an address of this server")
+	bad(len(p.Peers) > 0, "no peers: the metadata has no bgp_neighbors entry for any of this server's addresses")
 	seen := map[netip.Addr]bool{}
 	for _, peer := range p.Peers {
 		bad(peer.Address.IsValid() && peer.Source.IsValid() && peer.Address.Is4() == peer.Source.Is4(),

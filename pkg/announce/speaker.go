@@ -164,13 +164,13 @@ func (s *speaker) announce(ctx context.Context, want []netip.Prefix) error {
 	if len(gone) > 0 {
 		before := s.updatesSent(ctx, families)
 		if err := s.server.DeletePath(apiutil.DeletePathRequest{Paths: gone}); err != nil {
-			return fmt.Errorf("withdraw: %w", err)
+			return fmt.Errorf("withdrawing routes: %w", err)
 		}
 		s.flush(ctx, before, families)
 	}
 	if len(add) > 0 {
 		if _, err := s.server.AddPath(apiutil.AddPathRequest{Paths: add}); err != nil {
-			return fmt.Errorf("announce: %w", err)
+			return fmt.Errorf("announcing routes: %w", err)
 		}
 	}
 	s.announced = slices.Clone(want)

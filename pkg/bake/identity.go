@@ -52,7 +52,7 @@ var traces = []trace{
 	{globs: []string{"var/lib/systemd/random-seed", "var/lib/urandom/random-seed", "var/lib/systemd/credential.secret"}, removable: true, counts: notEmpty,
 		says: "a random seed or systemd secret: all servers would share it"},
 	{globs: []string{"var/lib/dhcp/*.leases", "var/lib/dhclient/*.lease*", "var/lib/dhcpcd/*.lease*", "var/lib/NetworkManager/*.lease", "var/lib/NetworkManager/secret_key"}, removable: true, counts: notEmpty,
-		says: "a DHCP lease or its key: servers would request the same address"},
+		says: "a DHCP lease or DHCP client key: servers would request the same address"},
 	{globs: []string{"var/lib/cloud/instance", "var/lib/cloud/instances/*", "var/lib/cloud/data/instance-id", "var/lib/cloud/data/previous-*", "var/lib/cloud/sem/*"}, removable: true,
 		says: "cloud-init instance state: cloud-init would not detect the first boot and would skip the user-data"},
 	{globs: []string{"etc/udev/rules.d/70-persistent-net.rules"}, removable: true, counts: notEmpty,

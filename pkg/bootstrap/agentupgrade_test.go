@@ -225,7 +225,7 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 		})
 		pass(time.Minute)
 		for range 20 { // whenever it is asked
-			const want = "the upgrade to bootstrap new is stuck and is blocking all other servers: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
+			const want = "the upgrade to bootstrap new is stuck and is blocking the upgrade of all other servers: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
 			if got := w.named("w1").server().Status(t.Context()).Agent; got.State != member.AgentTrial || got.Detail != want {
 				t.Fatalf("w1 says %+v", got)
 			}

@@ -49,7 +49,7 @@ func CheckInit(t Traces) error {
 	switch s := t.State; {
 	case s == nil:
 		return errors.New("no election state found, so this server was not elected to run kubeadm init: " +
-			"muster.service runs it on the elected server (see bootstrap status)")
+			"muster.service runs kubeadm init on the elected server (see bootstrap status)")
 	case s.SpecID != t.SpecID:
 		return fmt.Errorf("the state on this disk belongs to cluster %s, but the cluster file is for cluster %s: refusing to run kubeadm init; run bootstrap reset --yes and reboot", s.SpecID, t.SpecID)
 	case s.IsSealed():
@@ -62,13 +62,13 @@ func CheckInit(t Traces) error {
 	leader, epoch, _ := t.State.Leader()
 	switch {
 	case !t.Stands || t.StandsEpoch != epoch:
-		return fmt.Errorf("GO for epoch %d has not been confirmed by enough servers since boot: "+
+		return fmt.Errorf("the GO vote for epoch %d has not been confirmed by enough servers since boot: "+
 			"this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)", epoch)
 	case t.CAHash == "":
 		return errors.New("/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
-			"run systemctl restart muster to install the correct CA and start this unit")
+			"run systemctl restart muster to install the correct CA and start kubeadm init")
 	case t.CAHash != leader.CAHash:
-		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the decree pins %s: joining servers would reject this control plane; "+
+		return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the election recorded %s: joining servers would reject this control plane; "+
 			"remove /etc/kubernetes/pki, and muster.service will install the correct CA", t.CAHash, leader.CAHash)
 	case t.AdminConf && !t.InitStarted:
 		return errors.New("/etc/kubernetes/admin.conf exists, but muster has no record of running kubeadm init: " +
@@ -100,13 +100,13 @@ func (t Traces) checkHardware() error {
 // BuriedText explains why the node on a disk from other hardware is not started. traces lists what was
 // found of that node.
 func BuriedText(was, is election.Hardware, traces string) string {
-	return fmt.Sprintf("this disk contains a node from hardware %s (network cards %s), but this server is hardware %s (%s): the disk was cloned or moved, all network cards were replaced, or spec.identity.source was changed; "+
+	return fmt.Sprintf("this disk contains Kubernetes data from a server with hardware ID %s (network cards %s), but this server has hardware ID %s (%s): the disk was cloned or moved, all network cards were replaced, or spec.identity.source was changed; "+
 		"the kubelet, kubeadm and the BGP speaker will not start (found: %s); run bootstrap reset --yes and reboot to join as a new server",
 		was.HW, strings.Join(was.MACs, " "), is.HW, strings.Join(is.MACs, " "), traces)
 }
 
 func supersededError(s election.State) error {
-	text := "this server held GO but was superseded by an operator"
+	text := "this server won the GO vote but was superseded by an operator"
 	if leader, epoch, ok := s.Leader(); ok {
 		text += fmt.Sprintf(": %s is now the leader of epoch %d", leader.Name, epoch)
 	}
@@ -121,7 +121,7 @@ func notElectedError(s election.State) error {
 	case leader.Inst == s.Inst && s.GoDecided():
 		return fmt.Errorf("this server was elected in epoch %d, but its GO marker is missing from the disk: restart muster.service to check with the other servers", epoch)
 	case leader.Inst == s.Inst:
-		return fmt.Errorf("this server is the leader of epoch %d, but GO is not decided yet: more votes are needed (see bootstrap status for the missing servers)", epoch)
+		return fmt.Errorf("this server is the leader of epoch %d, but the GO vote is not decided yet: more votes are needed (see bootstrap status for the missing servers)", epoch)
 	case s.GoDecided():
 		return fmt.Errorf("%s (%s) was elected to run kubeadm init in epoch %d, not this server: running it on this server would create a second cluster", leader.Name, leader.Address, epoch)
 	}
@@ -149,7 +149,7 @@ func CheckStart(t Traces) error {
 	}
 	if s.IsSealed() {
 		if t.CAHash != "" && t.CAHash != s.Sealed.CAHash {
-			return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the cluster was sealed with %s: "+
+			return fmt.Errorf("the CA in /etc/kubernetes/pki has hash %s, but the cluster was sealed with CA %s: "+
 				"the Kubernetes data on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot", t.CAHash, s.Sealed.CAHash)
 		}
 		return nil
@@ -163,7 +163,7 @@ func CheckStart(t Traces) error {
 	}
 	_, epoch, _ := s.Leader()
 	if !t.Stands || t.StandsEpoch != epoch {
-		return fmt.Errorf("this server holds GO for epoch %d, which is not sealed and has not been confirmed by enough servers since boot: "+
+		return fmt.Errorf("this server won the GO vote in epoch %d, but the cluster is not sealed and the vote has not been confirmed by enough servers since boot: "+
 			"this server may have been superseded, so Kubernetes will not start until enough servers respond (see bootstrap status for the missing servers)", epoch)
 	}
 	return nil

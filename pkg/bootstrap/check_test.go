@@ -85,7 +85,7 @@ func TestCheckInit(t *testing.T) {
 			t.State, t.StandsEpoch = holder(leads(cp2), abdicate), 1
 		}), ""},
 		{"no state", chosen(func(t *Traces) { t.State = nil }),
-			"no election state found, so this server was not elected to run kubeadm init: muster.service runs it on the elected server (see bootstrap status)"},
+			"no election state found, so this server was not elected to run kubeadm init: muster.service runs kubeadm init on the elected server (see bootstrap status)"},
 		{"another cluster's state", chosen(func(t *Traces) { t.SpecID = "77" }),
 			"the state on this disk belongs to cluster " + checkSpec + ", but the cluster file is for cluster 77: refusing to run kubeadm init; run bootstrap reset --yes and reboot"},
 		{"sealed", chosen(seal),
@@ -97,7 +97,7 @@ func TestCheckInit(t *testing.T) {
 		{"the last leader abdicated", chosen(func(t *Traces) { t.State = state(leads(me), abdicate) }),
 			"no server has been elected to run kubeadm init yet: voting is still in progress (see bootstrap status)"},
 		{"leads without GO", chosen(func(t *Traces) { t.State = state(leads(me)) }),
-			"this server is the leader of epoch 0, but GO is not decided yet: more votes are needed (see bootstrap status for the missing servers)"},
+			"this server is the leader of epoch 0, but the GO vote is not decided yet: more votes are needed (see bootstrap status for the missing servers)"},
 		{"GO without its marker on disk", chosen(func(t *Traces) { t.State = state(leads(me), goValue) }),
 			"this server was elected in epoch 0, but its GO marker is missing from the disk: restart muster.service to check with the other servers"},
 		{"another leads", chosen(func(t *Traces) { t.State = state(leads(cp2)) }),
@@ -107,14 +107,14 @@ func TestCheckInit(t *testing.T) {
 		{"an earlier instance on this disk was chosen", chosen(func(t *Traces) { t.State.Inst = cp2Inst }),
 			"cp1 (10.99.14.9) was elected to run kubeadm init in epoch 0, not this server: running it on this server would create a second cluster"},
 		{"not confirmed since this boot", chosen(func(t *Traces) { t.Stands = false }),
-			"GO for epoch 0 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
+			"the GO vote for epoch 0 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"an older GO was confirmed", chosen(func(t *Traces) { t.State = holder(leads(cp2), abdicate) }),
-			"GO for epoch 1 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
+			"the GO vote for epoch 1 has not been confirmed by enough servers since boot: this server may have been superseded; muster.service is requesting confirmation (see bootstrap status for the missing servers)"},
 		{"no CA", chosen(func(t *Traces) { t.CAHash = "" }),
 			"/etc/kubernetes/pki/ca.crt is missing: kubeadm would generate a CA that the decree does not pin, and joining servers would reject this control plane; " +
-				"run systemctl restart muster to install the correct CA and start this unit"},
+				"run systemctl restart muster to install the correct CA and start kubeadm init"},
 		{"another CA", chosen(func(t *Traces) { t.CAHash = checkCA2 }),
-			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the decree pins sha256:1111: joining servers would reject this control plane; " +
+			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the election recorded sha256:1111: joining servers would reject this control plane; " +
 				"remove /etc/kubernetes/pki, and muster.service will install the correct CA"},
 		{"a cluster made by hand", chosen(func(t *Traces) { t.AdminConf = true }),
 			"/etc/kubernetes/admin.conf exists, but muster has no record of running kubeadm init: another tool created a cluster on this server; " +
@@ -129,7 +129,7 @@ func TestCheckInit(t *testing.T) {
 // to a superseded cluster.
 func TestCheckStart(t *testing.T) {
 	unconfirmed := func(epoch string) string {
-		return "this server holds GO for epoch " + epoch + ", which is not sealed and has not been confirmed by enough servers since boot: " +
+		return "this server won the GO vote in epoch " + epoch + ", but the cluster is not sealed and the vote has not been confirmed by enough servers since boot: " +
 			"this server may have been superseded, so Kubernetes will not start until enough servers respond (see bootstrap status for the missing servers)"
 	}
 	const void = "the CA in /etc/kubernetes/pki has hash sha256:1111 and was superseded: Kubernetes will not start on this server; " +
@@ -137,7 +137,7 @@ func TestCheckStart(t *testing.T) {
 	const lost = "kubeadm init was started on this server, but the fence state is corrupt or missing, and the disk has no record that the cluster was sealed: " +
 		"this server may have been superseded, so Kubernetes will not start until enough other servers confirm that the cluster is sealed (see bootstrap status); to join as a new server, run bootstrap reset --yes and reboot"
 	superseded := func(t *Traces) { t.State = state(leads(me), goValue, leads(cp2), goValue) }
-	const mark = "this disk contains a node from hardware 1"
+	const mark = "this disk contains Kubernetes data from a server with hardware ID 1"
 	const moved = "this disk contains Kubernetes data from a server with network cards 02:00:00:00:00:0a, but this server has 02:00:00:00:00:0b: the disk was cloned or moved, or all network cards were replaced; " +
 		"the kubelet, kubeadm and the BGP speaker will not start; run bootstrap reset --yes and reboot to join as a new server"
 	cards := func(was, is string) func(*Traces) {
@@ -185,7 +185,7 @@ func TestCheckStart(t *testing.T) {
 		{"sealed, after a reboot", chosen(func(t *Traces) { seal(t); t.Stands = false }), ""},
 		{"sealed, no CA here yet", chosen(func(t *Traces) { seal(t); t.CAHash = "" }), ""},
 		{"sealed with another CA: superseded", chosen(func(t *Traces) { seal(t); t.CAHash = checkCA2 }),
-			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the cluster was sealed with sha256:1111: " +
+			"the CA in /etc/kubernetes/pki has hash sha256:2222, but the cluster was sealed with CA sha256:1111: " +
 				"the Kubernetes data on this server belongs to another cluster; to join this cluster, run bootstrap reset --yes and reboot"},
 	})
 }

@@ -83,7 +83,7 @@ func TestSurplusIsInStatus(t *testing.T) {
 		pass(10 * time.Second)
 		for _, name := range all {
 			got := w.status(name).Problem
-			if !strings.HasPrefix(got, "swap is on\n6 servers share this user-data, which expects 5: ") || !strings.Contains(got, "cp6") {
+			if !strings.HasPrefix(got, "swap is on\n6 servers share this user-data, but spec.servers.expect is 5: ") || !strings.Contains(got, "cp6") {
 				t.Errorf("%s: problem %q, expected that cp6 is named", name, got)
 			}
 		}

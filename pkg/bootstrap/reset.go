@@ -39,8 +39,8 @@ func WeighReset(l Life, force bool) (danger []string, err error) {
 	switch {
 	case l.isActiveNode() && l.Role != member.Worker:
 		err = fmt.Errorf("%w: this server is a control plane node, and the cluster needs its etcd member: remove it with bootstrap leave; if it has already been removed, or you are destroying the cluster, run bootstrap reset --force", agent.ErrRefused)
-		danger = append(danger, "DANGER: this server's etcd member is removed only if its API server is still responding. Otherwise a dead member remains, and losing one more server may stop the cluster.",
-			"DANGER: if this is the only control plane, the cluster is permanently lost, unless you restore it from an etcd snapshot on another server or in S3. That requires the age identity for one of spec.upkeep.snapshots.recipients, and loses all changes since the snapshot (see docs/restore.md).")
+		danger = append(danger, "DANGER: this server's etcd member is removed only if its API server is still responding. Otherwise the member stays in the etcd member list, and losing one more server may stop the cluster.",
+			"DANGER: if this is the only control plane, the cluster is permanently lost, unless you restore it from an etcd snapshot on another server or in S3. A restore requires the age identity for one of spec.upkeep.snapshots.recipients, and discards all changes made since the snapshot (see docs/restore.md).")
 	case l.isActiveNode():
 		err = fmt.Errorf("%w: this server is a worker node in the cluster: remove it with bootstrap leave; if it has already been removed, or to skip the removal, run bootstrap reset --force", agent.ErrRefused)
 		danger = append(danger, "DANGER: this server's pods are killed without warning, and its Node object remains in Kubernetes until you delete it.")

@@ -36,7 +36,7 @@ func TestWeighReset(t *testing.T) {
 		{"it voted", Life{State: state(func(s *election.State) { s.Slots = []election.Slot{{}} })}, "", "With 5 servers and a quorum of 4, resetting, reinstalling or adding more than 2 servers"},
 		{"it holds GO", Life{State: state(goes)}, "bootstrap supersede on another", "until you supersede"},
 		{"sealed and not joined yet", Life{State: state(sealed), Role: member.Worker}, "", ""},
-		{"a join that has not ended, and etcd may count its vote", Life{State: state(sealed), Role: member.ControlPlane, CAHash: ca, Etcd: true}, "needs its etcd member", "a dead member remains"},
+		{"a join that has not ended, and etcd may count its vote", Life{State: state(sealed), Role: member.ControlPlane, CAHash: ca, Etcd: true}, "needs its etcd member", "the member stays in the etcd member list"},
 		{"etcd's data of another CA", Life{State: state(sealed), CAHash: "sha256:other", Etcd: true}, "", ""},
 		{"a worker", Life{State: state(sealed), Role: member.Worker, Made: true, CAHash: ca}, "remove it with bootstrap leave", "this server's pods are killed"},
 		{"a control plane", Life{State: state(sealed), Role: member.ControlPlane, Made: true, CAHash: ca}, "needs its etcd member", "the cluster is permanently lost, unless you restore it from an etcd snapshot on another server"},

@@ -130,7 +130,7 @@ func TestSupersededWithoutANode(t *testing.T) {
 		// light when they can decide without it.
 		pass(time.Hour)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: cp1.state.Hardware.HW}
-		w.says("cp2", member.Deciding, "cp1 is the leader of epoch 0, but does not have GO and is not responding; power it on, or wait 10m0s for the other servers to elect a new leader, "+
+		w.says("cp2", member.Deciding, "cp1 is the leader of epoch 0, but has not won the GO vote and is not responding; power it on, or wait 10m0s for the other servers to elect a new leader, "+
 			"which requires a quorum: 3 of 3 votes needed, 2 present, missing: cp1 (present: cp2, cp3); ")
 		w.says("cp2", member.Deciding, "; if they are permanently unavailable, run bootstrap quorum --majority to lower the quorum to 2")
 		if _, err := cp2.server().Supersede(t.Context(), true, order, ""); err == nil {
@@ -168,7 +168,7 @@ func TestSupersedeSealed(t *testing.T) {
 		pass(time.Minute)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: w.named("cp1").state.Hardware.HW}
 		for lost, want := range map[string]string{
-			"":     "epoch 0 is sealed and its cluster exists",
+			"":     "the cluster was already formed in epoch 0",
 			"none": "--lose-cluster must list exactly the nodes to be reset: expected w1,w2, got none",
 		} {
 			if _, err := cp2.server().Supersede(t.Context(), true, order, lost); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), want) {
@@ -199,7 +199,7 @@ func TestActsBeforeTheFence(t *testing.T) {
 // it and is nobody to the others, at every boot, until a reset.
 func TestBuriedTakesNoPart(t *testing.T) {
 	inWorld(t, 3, 1, func(t *testing.T, w *world) {
-		const why = "this disk contains a node from hardware 1"
+		const why = "this disk contains Kubernetes data from a server with hardware ID 1"
 		clone := w.named("w1")
 		clone.buried = why
 		for _, s := range w.servers {

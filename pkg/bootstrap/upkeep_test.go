@@ -276,7 +276,7 @@ func TestSnapshots(t *testing.T) {
 		w.powerOff("cp2")
 		w.powerOff("w2")
 		w.does(second + ", save cp3, copy cp1")
-		w.says(time.Second, "cp3", "is missing 1 of its copies (will retry): w1: the disk is full")
+		w.says(time.Second, "cp3", "to enough servers (1 more needed; will retry): w1: the disk is full")
 		w.boot("w2")
 		w.says(time.Minute, "cp3", atRest)
 		all, silent := w.server("w1").ListSnapshots(t.Context())

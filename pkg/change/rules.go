@@ -69,7 +69,7 @@ var rules = table([]group{
 	{Apply, "servers upgrade to the pinned agent, one at a time", `spec.agent.from spec.agent.urls spec.agent.sha256`},
 	{Apply, "takes effect when the agent restarts", `spec.host.*`},
 	{NewServers, "installed at first boot; on existing servers, edit the authorized_keys files", `spec.ssh.*`},
-	{Apply, "on restart, the agent uses the new settings and restarts containerd; containers keep running", `spec.proxy.* spec.trust.*`},
+	{Apply, "on restart, the agent applies the new settings and restarts containerd; containers keep running", `spec.proxy.* spec.trust.*`},
 	{Apply, "on restart, the agent rewrites /etc/containerd/certs.d, which containerd reads for each pull", `spec.registries[] spec.registries[].*`},
 	{NewCluster, "all nodes must use the same VXLAN settings at the same time", `spec.network.flannel.*`},
 	{Apply, "takes effect when the agent restarts; the server's name in the metadata must not change",
@@ -81,7 +81,7 @@ var rules = table([]group{
 	{Apply, "the agent updates addresses and routes when it restarts", `spec.static[].addresses[].gateway
 		spec.static[].bgpNeighbors[] spec.static[].bgpNeighbors[].customerAS spec.static[].bgpNeighbors[].customerIP spec.static[].bgpNeighbors[].peerAS
 		spec.static[].bgpNeighbors[].peerIPs spec.static[].bgpNeighbors[].multihop spec.static[].bgpNeighbors[].md5`},
-	{Apply, "on restart, the agent switches to the selected speaker (built-in or kube-vip) and removes any other that it installed", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
+	{Apply, "on restart, the agent switches to the selected speaker (built-in or kube-vip) and removes any other speaker that it installed", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
 	{Apply, "on restart, the agent adds the address to lo and announces it; new addresses are added to the API server certificates, one at a time",
 		`spec.network.elasticIPs[] spec.network.elasticIPs[].address spec.network.elasticIPs[].on`},
 	{Apply, "with the built-in speaker, Services keep their addresses; with another speaker, run `bootstrap net render` again and apply the new configuration",

@@ -32,7 +32,7 @@ type Addon struct {
 	Inline string `yaml:"inline,omitempty"`
 	// Wait lists the conditions that must be met before the next add-on is applied.
 	Wait []AddonWait `yaml:"wait,omitempty"`
-	// Timeout is how long a wait or a failing apply can last before it is reported as a problem.
+	// Timeout is how long the manifests can fail to apply, or a `wait` condition can remain unmet, before a problem is reported.
 	// muster keeps retrying after the timeout. Default: 5m.
 	Timeout time.Duration `yaml:"timeout,omitempty"`
 }

@@ -26,22 +26,22 @@ type Cluster struct {
 	Kind     string   `yaml:"kind" required:"true" allowed:"Cluster"`
 	Metadata Metadata `yaml:"metadata"`
 	Spec     Spec     `yaml:"spec"`
-	// Secret is the cluster secret: 32 random bytes in base64. Must not be set in the operator's
-	// cluster file. `userdata render` reads it from a separate file and adds it to the server's
+	// Secret is the cluster secret: 32 random bytes in base64. Must not be set in the
+	// cluster file that you write. `userdata render` reads it from a separate file and adds it to the server's
 	// copy (/etc/muster/cluster.yaml, mode 0600).
 	Secret Secret `yaml:"secret,omitempty"`
 	// AcceptSecret is a second secret that the server accepts from other servers during secret
 	// rotation. Only `bootstrap rotate` sets it, in the server's copy.
 	AcceptSecret Secret `yaml:"acceptSecret,omitempty"`
 	// APIToken is the token that packetAPI discovery uses to list devices. Must not be set in the
-	// operator's cluster file. `userdata render --api-token FILE` adds it.
+	// cluster file that you write. `userdata render --api-token FILE` adds it.
 	APIToken Secret `yaml:"apiToken,omitempty"`
 	// Lock lists the artifacts that a server installs, pinned by digest. Must not be set in the
-	// operator's cluster file. `userdata render` copies it from the lock file.
+	// cluster file that you write. `userdata render` copies it from the lock file.
 	Lock []Pin `yaml:"lock,omitempty"`
 	// Programs are the artifacts that the servers of a running cluster install for a Kubernetes
-	// upgrade, pinned by digest. Must not be set in the operator's cluster file. `bootstrap apply`
-	// copies them from the lock file into the revision that requests the upgrade.
+	// upgrade, pinned by digest. Must not be set in the cluster file that you write. `bootstrap apply`
+	// copies this list from the lock file into the spec revision that requests the upgrade.
 	Programs []Pin `yaml:"programs,omitempty"`
 }
 
@@ -70,7 +70,7 @@ type Spec struct {
 	Join     Join           `yaml:"join,omitempty"`
 	Identity Identity       `yaml:"identity,omitempty"`
 	Time     TimePolicy     `yaml:"time,omitempty"`
-	// Discovery lists the methods that servers use to find their first peers. All methods are
+	// Discovery lists the methods that servers use to discover each other. All methods are
 	// tried. Optional if only one server is expected.
 	Discovery  []Discovery  `yaml:"discovery,omitempty"`
 	Report     Report       `yaml:"report,omitempty"`
@@ -111,8 +111,8 @@ const (
 // MetadataSource configures the location of the metadata service, and how long a server waits
 // for complete metadata before it reports a failure and retries.
 type MetadataSource struct {
-	// URL is the base URL of the metadata service. Each platform appends its own paths (packet:
-	// URL/metadata). Required for the `packet` platform, because the public Equinix Metal service
+	// URL is the base URL of the metadata service. muster appends a platform-specific path, such as
+	// /metadata for `packet`. Required for the `packet` platform, because the public Equinix Metal service
 	// has been shut down. With `platform: auto`, only this service is queried. Default:
 	// http://169.254.169.254, or a config drive or seed for the `openstack` and `nocloud`
 	// platforms.
@@ -195,8 +195,8 @@ type Identity struct {
 	Source string `yaml:"source,omitempty" allowed:"auto mac metadata"`
 }
 
-// TimePolicy configures the clock check that a server must pass before the vote that allows
-// `kubeadm init` to run.
+// TimePolicy configures the clock check that a server must pass before it can run
+// `kubeadm init`.
 type TimePolicy struct {
 	// Require is the clock requirement. `sync` requires the kernel to report that the clock is
 	// synchronised. `peers` requires the clock to be within 5 s of the median time on a quorum of
@@ -326,7 +326,7 @@ type Ports struct {
 
 // Unsafe disables safety checks. Use it only on test servers.
 type Unsafe struct {
-	// StateFilesystem allows the state directory to be on tmpfs, ramfs or overlay. Votes are then
+	// StateFilesystem allows muster's state directory to be on tmpfs, ramfs or overlay. Votes are then
 	// lost on power failure.
 	StateFilesystem bool `yaml:"stateFilesystem,omitempty"`
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Discovery is a method for finding the first peers. Exactly one field must be set.
+// Discovery is a method for discovering other servers. Exactly one field must be set.
 type Discovery struct {
 	// Static lists private addresses of founding servers. At least one of these servers must boot,
 	// so list several.
@@ -26,7 +26,7 @@ type Discovery struct {
 	// finds servers on the same layer 2 network.
 	Multicast bool      `yaml:"multicast,omitempty"`
 	PacketAPI PacketAPI `yaml:"packetAPI,omitempty"`
-	// EIP reads a private address from the API server certificate at kubernetes.endpoint. Only for
+	// EIP reads a control plane's private address from the API server certificate at kubernetes.endpoint. Only for
 	// servers that join an existing cluster.
 	EIP bool `yaml:"eip,omitempty"`
 }

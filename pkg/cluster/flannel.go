@@ -5,7 +5,7 @@ import "slices"
 // Flannel configures the flannel pod network. Cannot be changed after the cluster has formed.
 type Flannel struct {
 	// MTU is the MTU of the network between the servers, from 626 (1330 with an IPv6 pod range) to
-	// 65535. Pods get 50 bytes less, because of the VXLAN header. Default: the MTU of the interface
+	// 65535. The pod MTU is 50 bytes lower, for the VXLAN header. Default: the MTU of the interface
 	// that has the server's private address.
 	MTU int `yaml:"mtu,omitempty" example:"1450"`
 	// Port is the UDP port for VXLAN. Default: 8472.

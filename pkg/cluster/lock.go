@@ -29,8 +29,8 @@ type Pin struct {
 	Name string `yaml:"name" required:"true" example:"kubelet"`
 	// Version is the version of the artifact. Empty for unversioned files.
 	Version string `yaml:"version,omitempty"`
-	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64. Only
-	// the agent may have none.
+	// URLs are the download URLs, tried in order. ARCH is replaced by amd64 or arm64. Required
+	// for every artifact except the agent.
 	URLs  []string `yaml:"urls,omitempty"`
 	AMD64 Digest   `yaml:"amd64,omitempty"`
 	ARM64 Digest   `yaml:"arm64,omitempty"`

@@ -231,7 +231,7 @@ func problemRows() []problemRow {
 			"10:20: warning: spec.servers.controlPlanes: 4 control planes: an even number does not improve fault tolerance (3 control planes tolerate the same number of failures)",
 		}},
 		{"majority", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: majority", []string{
-			"11:13: warning: spec.servers.quorum: with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters (use quorum: safe, which tolerates one in three servers being wiped or surplus)",
+			"11:13: warning: spec.servers.quorum: with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters (use quorum: safe, which tolerates up to about a third of the servers being wiped or surplus)",
 		}},
 		{"quorum", good, "    controlPlanes: 3", "    controlPlanes: 3\n    quorum: safest", []string{
 			`11:13: spec.servers.quorum: unsupported value "safest" (did you mean safe? allowed: safe, majority)`,
@@ -491,7 +491,7 @@ func problemRows() []problemRow {
 			"13:9: spec.static[0].addresses: all addresses are public, but muster only listens on private addresses (add the private address, or remove public: true from one address)",
 		}},
 		{"static, match", staticFile, "{hostname: cp1}", "{hostname: cp1, mac: 52:54}", []string{
-			"9:14: spec.static[0].match: has 2 criteria, expected exactly one (use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true)",
+			"9:14: spec.static[0].match: has 2 match criteria, expected exactly one (use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true)",
 			`9:35: spec.static[0].match.mac: "52:54" is not a valid MAC address (for example 52:54:00:12:34:56)`,
 		}},
 		{"static, neighbours", staticFile, "customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2", "customerAS: 0, peerAS: -1, peerIPs: [169.254.255.1, fe80::1], md5: 12345", []string{
@@ -557,7 +557,7 @@ func problemRows() []problemRow {
 			"19:20: spec.network.bgp.kubeVIP: requires controlPlane: kube-vip, but controlPlane is set to builtin (remove it, or set controlPlane: kube-vip)",
 		}},
 		{"kube-vip and a password that it cannot read", staticFile, "md5: hunter2}\n", "md5: 'hunter:2'}\n  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n", []string{
-			"15:92: spec.static[0].bgpNeighbors[0].md5: the password contains a colon or a comma, which kube-vip cannot parse (change it on both ends, or set network.bgp.controlPlane: builtin)",
+			"15:92: spec.static[0].bgpNeighbors[0].md5: the password contains a colon or a comma, which kube-vip cannot parse (change the password on both the router and the server, or set network.bgp.controlPlane: builtin)",
 			"17:25: spec.network.bgp.controlPlane: kube-vip requires the endpoint to be an Elastic IP (set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none)",
 		}},
 		{"kube-vip shows the password", staticFile, "  kubernetes: {version: v1.37.0}\n", "  network:\n    bgp: {controlPlane: kube-vip}\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n  kubernetes: {version: v1.37.0, endpoint: '147.75.194.92:6443'}\n", []string{
@@ -580,7 +580,7 @@ func problemRows() []problemRow {
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",
 		}},
 		{"services where every server announces the EIP", strings.Replace(good, "expect: 5", "expect: 3", 1), "  network:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}", []string{
-			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker for the Elastic IPs uses their BGP sessions (raise spec.servers.expect above controlPlanes)",
+			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker already uses the control planes' BGP sessions for the Elastic IPs (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools, wrong", good, "  network:", "  network:\n    bgp: {services: cilium, namespace: Kube_System}\n    loadBalancer:\n      pools:\n        - {name: Public, addresses: [147.75.40.9/29, 169.254.255.0/24, 11.0.0.0/8]}\n        - {name: a, addresses: []}\n        - {name: a, addresses: [fe80::/64]}", []string{
 			`19:40: spec.network.bgp.namespace: "Kube_System" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
@@ -607,7 +607,7 @@ func problemRows() []problemRow {
 		{"Calico on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: calico}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium on control planes alone", staticFile, "  kubernetes:", "  network:\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", nil},
 		{"Cilium beside our own speaker", staticFile, "  kubernetes:", "  network:\n    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n    bgp: {services: cilium}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}\n  kubernetes:", []string{
-			"18:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker for the Elastic IPs uses their BGP sessions (raise spec.servers.expect above controlPlanes)",
+			"18:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker already uses the control planes' BGP sessions for the Elastic IPs (raise spec.servers.expect above controlPlanes)",
 		}},
 		{"pools without a neighbour of the family", staticFile, "  kubernetes:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29, 2604:1380:1::/64]}]}\n  kubernetes:", []string{
 			"17:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and MetalLB skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers (set spec.servers.workloads: all)",

@@ -48,7 +48,7 @@ func (c Cluster) LockedPrograms() []Pin {
 // programs checks the pins that a revision has. Only `bootstrap apply` puts them there.
 func (v *validator) programs(revision bool) {
 	if _, present := v.values["programs"]; present && !revision {
-		v.errorf("programs", "remove it; `userdata lock` pins them in the lock file, and `bootstrap apply` adds them to the revision", "must not be set in the cluster file")
+		v.errorf("programs", "remove it; `userdata lock` pins the artifacts in the lock file, and `bootstrap apply` adds them to the spec revision", "must not be set in the cluster file")
 		return
 	}
 	seen := map[string]bool{}

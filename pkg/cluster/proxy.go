@@ -22,8 +22,8 @@ type Proxy struct {
 	// PasswordFile is the path of a file that contains the password for the user named in the
 	// URLs, relative to the cluster file. `userdata render` embeds the password in the user-data.
 	PasswordFile string `yaml:"passwordFile,omitempty" example:"proxy.password"`
-	// NoProxy lists additional hosts, domains and CIDRs to connect to directly. muster adds the
-	// addresses and ranges of the cluster.
+	// NoProxy lists additional hosts, domains and CIDRs to connect to directly. muster automatically adds the
+	// cluster's own addresses and ranges.
 	NoProxy []string `yaml:"noProxy,omitempty" example:"[.corp.example.net]"`
 }
 

@@ -7,7 +7,7 @@ import (
 )
 
 // Registry configures how containerd pulls images from one registry. A mirror uses the CA and the
-// credentials of the entry that is named after the mirror's host.
+// credentials of the entry whose `name` is the mirror's host.
 type Registry struct {
 	// Name is the registry's host and optional port, as they appear in image names. `_default`
 	// sets the mirrors of all registries that have no entry.
@@ -60,7 +60,7 @@ func (v *validator) registryName(at string, r Registry) {
 	case r.Name == "": // reported as missing
 	case r.Name == DefaultRegistry:
 		if r.PlainHTTP || r.CA != "" || r.Username != "" {
-			v.errorf(at, "move the other keys to an entry that is named after the mirror's host", "%s can only have mirrors, because its settings apply to every registry", DefaultRegistry)
+			v.errorf(at, "move the other keys to a separate entry whose name is the mirror's host", "%s can only have mirrors, because its settings apply to every registry", DefaultRegistry)
 		}
 	case err != nil || u.Host != r.Name || !isServerURL(u):
 		v.errorf(at+".name", "for example docker.io or registry.example.net:5000, or "+DefaultRegistry+" for all registries", "must be a host with an optional port, and no scheme or path")

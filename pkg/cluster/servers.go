@@ -7,7 +7,7 @@ type Servers struct {
 	// Expect is the number of servers (N) that receive the founding user-data, including workers,
 	// from 1 to 1000. All of them vote. Cannot be changed after the cluster has formed.
 	Expect int `yaml:"expect" required:"true" example:"5"`
-	// ControlPlanes is the number of servers (K) that become control planes: usually 1 or 3,
+	// ControlPlanes is the number of servers that become control planes: usually 1 or 3,
 	// rarely 5 or 7. If more servers are eligible and the platform reports top-of-rack switches
 	// (switch_short_id), servers on different switches are preferred.
 	ControlPlanes int      `yaml:"controlPlanes" required:"true" example:"3"`
@@ -74,7 +74,7 @@ type Eligible struct {
 	List []string `yaml:"list,omitempty"`
 	// All makes every server eligible. Equivalent to leaving `eligible` empty.
 	All bool `yaml:"all,omitempty"`
-	// None makes this server ineligible. Only valid in user-data for a single server. Set by
+	// None prevents the server from becoming a control plane. Only valid in user-data for a single server. Set by
 	// `userdata render --role worker`.
 	None bool `yaml:"none,omitempty"`
 }

@@ -7,7 +7,7 @@ import (
 
 // BGP configures which BGP speakers announce which addresses. A server has only one BGP session per
 // router. If `controlPlane` and `services` select different speakers, the speaker for Services
-// therefore does not run on servers where the `controlPlane` speaker uses the sessions.
+// does not run on servers where the `controlPlane` speaker already uses those sessions.
 type BGP struct {
 	// ControlPlane is the speaker that announces the control plane's Elastic IPs: the built-in
 	// speaker, kube-vip as a static pod, or none. Default: `builtin` if any Elastic IPs are
@@ -41,10 +41,10 @@ type KubeVIP struct {
 type LoadBalancer struct {
 	// Class selects the Services that muster handles when `bgp.services` is `builtin`. If set to
 	// `any`, it handles Services that have no class or have spec.loadBalancerClass muster.dev/bgp.
-	// If set to `own`, it handles only the latter, so that another load balancer can handle the
-	// rest. Default: any.
+	// If set to `own`, it handles only Services with that class, so that another load balancer can handle the
+	// remaining Services. Default: any.
 	Class string `yaml:"class,omitempty" allowed:"any own"`
-	// Pools are the address pools to assign from. The speaker in bgp.services announces the
+	// Pools are the pools from which Service addresses are assigned. The speaker in bgp.services announces the
 	// addresses.
 	Pools []Pool `yaml:"pools,omitempty"`
 }

@@ -7,7 +7,7 @@ type Upkeep struct {
 	// renewal of other certificates ignore the windows. By default, operations can start at any
 	// time.
 	Window []Window `yaml:"window,omitempty"`
-	// Paused prevents new operations from starting, as if the maintenance window were closed.
+	// Paused prevents new maintenance operations from starting, as if the maintenance window were closed.
 	Paused bool `yaml:"paused,omitempty"`
 	// Reboots is the policy for reboots that the operating system requires. If set to `required`,
 	// muster drains and reboots the servers in a rolling fashion. If set to `never`, you reboot

@@ -123,7 +123,7 @@ func (v *validator) servers() {
 	case k == 2:
 		v.errorf(planes, "use 1, or 3 to tolerate one failure", "2 control planes are less reliable than 1: etcd loses quorum if either fails")
 	case k > 7:
-		v.errorf(planes, "use 1, 3, 5 or 7, and make the others workers", "%d control planes would slow down etcd: every write must be acknowledged by a majority", k)
+		v.errorf(planes, "use 1, 3, 5 or 7, and use the remaining servers as workers", "%d control planes would slow down etcd: every write must be acknowledged by a majority", k)
 	case k%2 == 0:
 		v.warnf(planes, fmt.Sprintf("%d control planes tolerate the same number of failures", k-1), "%d control planes: an even number does not improve fault tolerance", k)
 	}
@@ -131,7 +131,7 @@ func (v *validator) servers() {
 		v.errorf("spec.servers.replace.after", "must be between 1m and 24h, because gossip needs a minute to confirm that a server is down; the default is 10m", "%s is out of range", after)
 	}
 	if v.Spec.Servers.Quorum == QuorumMajority {
-		v.warnf("spec.servers.quorum", "use quorum: safe, which tolerates one in three servers being wiped or surplus", "with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters")
+		v.warnf("spec.servers.quorum", "use quorum: safe, which tolerates up to about a third of the servers being wiped or surplus", "with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters")
 	}
 }
 

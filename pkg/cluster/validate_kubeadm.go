@@ -85,7 +85,7 @@ func (v *validator) extraArgs(at, program string, args []ExtraArg, own []ownArgs
 		case a.Name == "disable-admission-plugins" && containsAll(a.Value, "NodeRestriction"):
 			v.errorf(p+".value", "remove it from the list", "NodeRestriction is enabled by kubeadm, and the API server fails to start if a plugin is both enabled and disabled")
 		case a.Name == "service-node-port-range" && v.Spec.Network.Firewall.Mode != FirewallOff:
-			v.warnf(p, "keep NodePorts in that range, or protect the other ports yourself", "muster's firewall only protects NodePorts 30000 to 32767")
+			v.warnf(p, "keep NodePorts in the default range, or protect the other ports yourself", "muster's firewall only protects NodePorts 30000 to 32767")
 		default:
 			v.warnf(p, unchecked, "--%s is passed to %s without validation", a.Name, program)
 		}
@@ -141,7 +141,7 @@ func (v *validator) extraVolumes(at string, volumes []ExtraVolume) {
 			v.errorf(p+".mountPath", "use another path", "%s would hide the cluster's certificates from the component", m)
 		}
 		if dir := below(x.MountPath, kubeadmReadOnly); dir != "" && x.HostPath != x.MountPath && !strings.HasPrefix(at, "spec.kubernetes.scheduler.") {
-			v.warnf(p+".mountPath", "use another path, or put the file in "+dir+" on the servers, which is already mounted in the component",
+			v.warnf(p+".mountPath", "use another path, or put the file in "+dir+" on the servers; that directory is already mounted in the component's pod",
 				"%s must also exist on the servers, or the component fails to start because kubeadm mounts %s read-only", abbreviate(x.MountPath), dir)
 		}
 		made := x.PathType == "" || strings.HasSuffix(x.PathType, "OrCreate") || x.PathType == "Socket"

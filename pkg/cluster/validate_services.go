@@ -34,7 +34,7 @@ func (v *validator) kubeVIP() {
 	for i, s := range v.Spec.Static {
 		for j, n := range s.BGPNeighbors {
 			if strings.ContainsAny(n.MD5.Reveal(), ":,") {
-				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change it on both ends, or set network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot parse")
+				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change the password on both the router and the server, or set network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot parse")
 			} else if n.MD5 != "" {
 				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker does not expose the password", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
 			}
@@ -83,7 +83,7 @@ func (v *validator) services() {
 		switch {
 		case bgp.Services == ServicesNone:
 		case bgp.HoldsControlPlanes() && (bgp.Services != ServicesBuiltin || bgp.ControlPlane != SpeakerBuiltin):
-			why = "and the " + bgp.ControlPlane + " speaker for the Elastic IPs uses their BGP sessions"
+			why = "and the " + bgp.ControlPlane + " speaker already uses the control planes' BGP sessions for the Elastic IPs"
 		case skips != "" && v.Spec.Servers.Workloads != WorkloadsAll:
 			why = "and " + skips + " skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers"
 			remedy = "set spec.servers.workloads: all"

@@ -181,7 +181,7 @@ func (v *validator) match(path string, m StaticMatch) {
 		}
 	}
 	if given != 1 && v.whole(path) {
-		v.errorf(path, "use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true", "has %d criteria, expected exactly one", given)
+		v.errorf(path, "use one of hostname: cp1, mac: 52:54:00:12:34:56, address: 10.99.14.9, all: true", "has %d match criteria, expected exactly one", given)
 	}
 	if _, err := net.ParseMAC(m.MAC); err != nil && m.MAC != "" {
 		v.errorf(path+".mac", "for example 52:54:00:12:34:56", "%q is not a valid MAC address", abbreviate(m.MAC))

@@ -178,7 +178,7 @@ func (c *completion) check(a Address, l Link) (Address, error) {
 	switch {
 	case there == a.Prefix || there.IsSingleIP(): // a /32 is how DHCP of some clouds sets what is in a network
 	case a.Prefix.IsSingleIP():
-		c.note("prefix length of %s: /%d from %s", addr, there.Bits(), l.Name)
+		c.note("%s: using prefix length /%d from interface %s", addr, there.Bits(), l.Name)
 		a.Prefix = there
 	default:
 		return a, fmt.Errorf("the metadata lists %s with prefix length /%d, but %s has /%d: correct the metadata or the network configuration", addr, a.Prefix.Bits(), l.Name, there.Bits())
@@ -186,7 +186,7 @@ func (c *completion) check(a Address, l Link) (Address, error) {
 	hop := l.hop(a.Prefix)
 	switch {
 	case !a.Gateway.IsValid() && hop.IsValid():
-		c.note("gateway of %s: %s from the routes of %s", addr, hop, l.Name)
+		c.note("%s: using gateway %s from the routes on interface %s", addr, hop, l.Name)
 		a.Gateway = hop
 	case a.Gateway.IsValid() && !l.leadsBy(a.Gateway):
 		if other := l.defaultIn(a.Prefix); other.IsValid() {
@@ -211,7 +211,7 @@ func (c *completion) untold(told []place, written bool) []place {
 		}) {
 			continue
 		}
-		c.note("address %s from %s", a.Prefix, l.Name)
+		c.note("using address %s from interface %s", a.Prefix, l.Name)
 		out = append(out, p)
 	}
 	return out

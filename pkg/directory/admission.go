@@ -120,7 +120,7 @@ func (a *admission) open(ctx context.Context, s *store) {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		var rows []row
-		err := retry(ctx, "read the control planes", func(ctx context.Context) (err error) {
+		err := retry(ctx, "listing the control planes", func(ctx context.Context) (err error) {
 			rows, err = s.rows(ctx)
 			return err
 		})

@@ -83,7 +83,7 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 	if !member.IsFingerprint(a.Fingerprint) || !ahead && (!validHex(a.Inst, 32) || !validHex(a.HW, 32) || !validHash(key) || member.Fingerprint(key) != a.Fingerprint) {
 		return fmt.Errorf("%w: fingerprint %q, instance %q, hardware ID %q and key %q do not identify one server", ErrInvalid, a.Fingerprint, a.Inst, a.HW, key)
 	}
-	return retry(ctx, "admit "+a.Fingerprint, func(ctx context.Context) error {
+	return retry(ctx, "admitting "+a.Fingerprint, func(ctx context.Context) error {
 		if err := s.notUnknown(ctx, a.Inst, a.HW); err != nil { // and whether the database is the decree's
 			return err
 		}
@@ -115,7 +115,7 @@ func (s *store) Admit(ctx context.Context, a member.Admission, key string, limit
 
 // Admissions returns all.
 func (s *store) Admissions(ctx context.Context) (all []member.Admission, err error) {
-	err = retry(ctx, "read the admissions", func(ctx context.Context) error {
+	err = retry(ctx, "reading the admissions", func(ctx context.Context) error {
 		all = nil
 		return s.each(ctx, `
 SELECT fingerprint, way, inst, hw, uses, name, worker, coalesce(until, 0), coalesce(inviter, '')
@@ -138,7 +138,7 @@ func (s *store) RecordTPM(ctx context.Context, inst, key string) error {
 	if !validHash(key) {
 		return fmt.Errorf("%w: endorsement key %q must be sha256: followed by 64 hex digits", ErrInvalid, key)
 	}
-	return retry(ctx, "record the TPM of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "recording the TPM of "+inst, func(ctx context.Context) error {
 		_, err := s.find(ctx, inst)
 		if err == nil {
 			_, err = s.write(ctx, tpmStatement, inst, key)

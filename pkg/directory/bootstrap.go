@@ -64,7 +64,7 @@ func Bootstrap(ctx context.Context, right Right, c Config) error {
 	}
 	staged := stagedDir(c.Dir)
 	if err := os.RemoveAll(staged); err != nil {
-		return fmt.Errorf("clean up after an interrupted start: %w", err)
+		return fmt.Errorf("cleaning up after an interrupted start: %w", err)
 	}
 	if err := os.Mkdir(staged, 0o700); err != nil {
 		return fmt.Errorf("creating the directory's files: %w", err)
@@ -92,7 +92,7 @@ func publish(dir string) error {
 		return err
 	}
 	if err := os.Rename(stagedDir(dir), dir); err != nil {
-		return fmt.Errorf("move the new directory into place: %w", err)
+		return fmt.Errorf("moving the new directory into place: %w", err)
 	}
 	return syncDir(filepath.Dir(dir))
 }

@@ -27,7 +27,7 @@ func (s *store) BindKey(ctx context.Context, inst, hw, keyHash string) error {
 		return fmt.Errorf("%w: instance %q and hardware ID %q must have 32 hex digits, and key %q must be sha256: followed by 64 hex digits",
 			ErrInvalid, inst, hw, keyHash)
 	}
-	return retry(ctx, "record the key of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "recording the key of "+inst, func(ctx context.Context) error {
 		if err := s.notUnknown(ctx, inst, hw); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (s *store) Approve(ctx context.Context, hw string) error {
 	if err := name.CheckHardware(hw); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	return retry(ctx, "approve hardware "+hw, func(ctx context.Context) error {
+	return retry(ctx, "approving hardware ID "+hw, func(ctx context.Context) error {
 		n, err := s.write(ctx, `INSERT INTO approval (hw, epoch) SELECT ?4, meta.epoch FROM meta WHERE `+isTrue+` ON CONFLICT DO NOTHING`, hw)
 		if err != nil || n == 1 {
 			return err

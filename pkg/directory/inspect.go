@@ -72,7 +72,7 @@ func decide(f found, c Config) (step, string) {
 
 func decideFormed(f found, c Config, peers bool) (step, string) {
 	if *f.formed != (formed{formedVersion, c.Epoch, c.Generation, c.CAHash}) {
-		return refuseIt, fmt.Sprintf("the files in %s belong to epoch %d, generation %d, cluster CA %s, but the decree has epoch %d, generation %d, cluster CA %s; move the files away if they are no longer needed",
+		return refuseIt, fmt.Sprintf("the files in %s belong to epoch %d, generation %d, cluster CA %s, but the decree has epoch %d, generation %d, cluster CA %s; move the files to another location if they are no longer needed",
 			c.Dir, f.formed.Epoch, f.formed.Generation, f.formed.CAHash, c.Epoch, c.Generation, c.CAHash)
 	}
 	// A first node whose raft files are gone would make an empty database under

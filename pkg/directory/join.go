@@ -30,7 +30,7 @@ func prepareJoin(ctx context.Context, c Config, f found, fresh bool) error {
 	for round := 0; ; round++ {
 		err := tryPrepare(ctx, c, f, fresh)
 		if ctx.Err() != nil {
-			return fmt.Errorf("join the directory at %s: %w", peers, ctx.Err())
+			return fmt.Errorf("joining the directory at %s: %w", peers, ctx.Err())
 		}
 		if err == nil || errors.Is(err, ErrFalse) || errors.Is(err, ErrRefused) {
 			return err
@@ -75,7 +75,7 @@ func tryPrepare(ctx context.Context, c Config, f found, fresh bool) error {
 	if len(strange) < len(c.others()) {
 		err = joinThrough(ctx, c, f, fresh)
 	} else {
-		err = errors.New("no peer is running this directory")
+		err = errors.New("no peer has a matching directory")
 	}
 	if err != nil && len(strange) > 0 {
 		return fmt.Errorf("%w; ignoring a directory with a different epoch, generation or cluster CA at %s", err, strings.Join(strange, ", "))
@@ -139,7 +139,7 @@ func settleFiles(ctx context.Context, c Config, f found, fresh bool, leader *cli
 	case added && f.join:
 		// Added before the crash: adding again would be refused for ever.
 		if err := os.Remove(filepath.Join(c.Dir, joinFile)); err != nil {
-			return fmt.Errorf("clean up the interrupted join: %w", err)
+			return fmt.Errorf("cleaning up after an interrupted join: %w", err)
 		}
 		return syncDir(c.Dir)
 	case !added && !f.join:

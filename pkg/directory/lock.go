@@ -45,7 +45,7 @@ func (w watch) look(l lock, at time.Time) (next watch, mayTake bool) {
 // server's eyes. Otherwise the answer names the holder; ask again later.
 func (s *store) AcquireJoin(ctx context.Context, inst string) (agent.JoinTurn, error) {
 	var turn agent.JoinTurn
-	err := retry(ctx, "acquire the join lock for "+inst, func(ctx context.Context) error {
+	err := retry(ctx, "acquiring the join lock for "+inst, func(ctx context.Context) error {
 		asker, err := s.find(ctx, inst)
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (s *store) AcquireJoin(ctx context.Context, inst string) (agent.JoinTurn, e
 // RenewJoin tells that the holder is alive. Call it every few seconds while the
 // join runs. ErrLockLost says that the turn is over: stop before the next step.
 func (s *store) RenewJoin(ctx context.Context, inst string, token int64) error {
-	return retry(ctx, "renew the join lock of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "renewing the join lock for "+inst, func(ctx context.Context) error {
 		n, err := s.write(ctx, `UPDATE join_lock SET beat = beat + 1 WHERE id = 1 AND holder = ?4 AND token = ?5
 			AND EXISTS (SELECT 1 FROM meta WHERE `+isTrue+`)`, inst, token)
 		if err != nil || n == 1 {
@@ -99,7 +99,7 @@ func (s *store) RenewJoin(ctx context.Context, inst string, token int64) error {
 // ReleaseJoin ends the turn. It is no error when the turn has ended already and
 // nobody has the lock.
 func (s *store) ReleaseJoin(ctx context.Context, inst string, token int64) error {
-	return retry(ctx, "release the join lock of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "releasing the join lock for "+inst, func(ctx context.Context) error {
 		n, err := s.write(ctx, `UPDATE join_lock SET holder = NULL, beat = beat + 1 WHERE id = 1 AND holder = ?4 AND token = ?5
 			AND EXISTS (SELECT 1 FROM meta WHERE `+isTrue+`)`, inst, token)
 		if err != nil || n == 1 {

@@ -13,7 +13,7 @@ import (
 // members with their keys, in the order of Members, then those that were removed.
 func (s *store) Records(ctx context.Context) ([]member.Record, error) {
 	out := []member.Record{}
-	err := retry(ctx, "read member records", func(ctx context.Context) error {
+	err := retry(ctx, "reading member records", func(ctx context.Context) error {
 		rows, err := s.rows(ctx)
 		if err != nil {
 			return err
@@ -61,7 +61,7 @@ func (s *store) byInst(ctx context.Context, query string) (map[string]string, er
 // back who was removed. What is no record of a member is left out.
 func (s *store) Restore(ctx context.Context, records []member.Record) error {
 	records = wellFormed(records)
-	return retry(ctx, "restore members", func(ctx context.Context) error {
+	return retry(ctx, "restoring members", func(ctx context.Context) error {
 		for _, r := range records {
 			r.First = r.First && r.Removed // the first place was given away with the first rows
 			if err := s.insert(ctx, s.db, r); err != nil {

@@ -49,7 +49,7 @@ func (s *store) Remove(ctx context.Context, who string, do bool) (member.Removal
 	if node != nil && node.leader {
 		// The rest would elect another once it is cut off; this takes 30 ms.
 		if err := s.replicas.lead(ctx, heir); err != nil {
-			return removal, fmt.Errorf("transfer directory leadership: %w: %w", ErrUnavailable, err)
+			return removal, fmt.Errorf("transferring directory leadership: %w: %w", ErrUnavailable, err)
 		}
 	}
 	if err := s.revoke(ctx, removal.Member); err != nil {
@@ -61,7 +61,7 @@ func (s *store) Remove(ctx context.Context, who string, do bool) (member.Removal
 	if node == nil {
 		return removal, nil
 	}
-	return removal, retry(ctx, "remove the directory replica on "+removal.Member.Name, func(ctx context.Context) error {
+	return removal, retry(ctx, "removing the directory replica on "+removal.Member.Name, func(ctx context.Context) error {
 		return s.expel(ctx, node.id)
 	})
 }
@@ -87,7 +87,7 @@ func (s *store) planRemoval(ctx context.Context, who string) (removal member.Rem
 	if err != nil {
 		return removal, nil, 0, fmt.Errorf("listing the directory's replicas: %w: %w", ErrUnavailable, err)
 	}
-	err = retry(ctx, "find "+who, func(ctx context.Context) error {
+	err = retry(ctx, "looking up member "+who, func(ctx context.Context) error {
 		rows, err := s.rows(ctx)
 		if err != nil {
 			return err

@@ -36,7 +36,7 @@ const (
 
 // revoke takes a member's row and its turn to join, and remembers it for ever.
 func (s *store) revoke(ctx context.Context, m member.Revoked) error {
-	return retry(ctx, "revoke "+m.Name, func(ctx context.Context) error {
+	return retry(ctx, "revoking "+m.Name, func(ctx context.Context) error {
 		tx, err := s.db.BeginTx(ctx, nil)
 		if err != nil {
 			return err
@@ -72,7 +72,7 @@ func (s *store) revoke(ctx context.Context, m member.Revoked) error {
 // Revoked returns the revoked instances, in the order of their removal.
 func (s *store) Revoked(ctx context.Context) ([]member.Revoked, error) {
 	var out []member.Revoked
-	err := retry(ctx, "read the revoked instances", func(ctx context.Context) (err error) {
+	err := retry(ctx, "reading the revoked instances", func(ctx context.Context) (err error) {
 		out, err = s.revoked(ctx)
 		return err
 	})

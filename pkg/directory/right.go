@@ -27,7 +27,7 @@ func RightOfGo(state election.State, specID string) (Right, error) {
 			ErrRefused, state.SpecID, specID)
 	}
 	if !state.HoldsGo() {
-		return Right{}, fmt.Errorf("%w: this instance (%s) did not win the GO vote; only the server elected as the first control plane creates the directory, and the others join it",
+		return Right{}, fmt.Errorf("%w: this instance (%s) did not win the GO vote; only the server elected as the first control plane creates the directory, and the other control planes join it",
 			ErrRefused, state.Inst)
 	}
 	if state.IsSealed() {

@@ -69,7 +69,7 @@ var schema = []string{
 func createSchema(ctx context.Context, db *sql.DB, right Right, rows []member.Record) error {
 	tx, err := db.BeginTx(ctx, nil)
 	if err != nil {
-		return fmt.Errorf("begin: %w", err)
+		return fmt.Errorf("starting a transaction: %w", err)
 	}
 	defer tx.Rollback() //nolint:errcheck // after Commit it does nothing
 	for _, statement := range schema {
@@ -82,19 +82,19 @@ func createSchema(ctx context.Context, db *sql.DB, right Right, rows []member.Re
 	}
 	if _, err := tx.ExecContext(ctx, `INSERT INTO meta VALUES (1, ?, ?, ?, ?, ?)`,
 		int64(schemaVersion), right.specID, int64(right.epoch), int64(right.generation), right.caHash); err != nil {
-		return fmt.Errorf("writing meta: %w", err)
+		return fmt.Errorf("writing the meta table: %w", err)
 	}
 	if _, err := tx.ExecContext(ctx, `INSERT INTO join_lock VALUES (1, NULL, ?, 0, ?)`, int64(right.generation)<<32, int64(right.epoch)); err != nil {
-		return fmt.Errorf("writing join lock: %w", err)
+		return fmt.Errorf("writing the join lock: %w", err)
 	}
 	s := &store{want: decree{right.epoch, right.generation, right.caHash}}
 	for _, r := range wellFormed(rows) {
 		if err := s.insert(ctx, tx, r); err != nil {
-			return fmt.Errorf("writing the row for %s: %w", r.Name, err)
+			return fmt.Errorf("writing the directory entry for %s: %w", r.Name, err)
 		}
 	}
 	if err := tx.Commit(); err != nil {
-		return fmt.Errorf("commit: %w", err)
+		return fmt.Errorf("committing the transaction: %w", err)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func verifyMeta(ctx context.Context, db *sql.DB, want decree) error {
 		return fmt.Errorf("%w: the meta table is empty", ErrFalse)
 	}
 	if err != nil {
-		return fmt.Errorf("reading meta: %w", err)
+		return fmt.Errorf("reading the meta table: %w", err)
 	}
 	if version != schemaVersion {
 		return fmt.Errorf("%w: the schema has version %d, but this binary supports version %d; run the same bootstrap binary on all control planes",

@@ -141,13 +141,13 @@ func (n *node) settle(ctx context.Context) error {
 	}
 	n.store = &store{db: n.db, want: c.decree(), nodes: n.nodes, learn: n.admit.learn, now: time.Now,
 		self: c.Inst, replicas: n, cut: n.barred.learn}
-	if err := retry(ctx, "check the directory", func(ctx context.Context) error { return verifyMeta(ctx, n.db, c.decree()) }); err != nil {
+	if err := retry(ctx, "checking the directory", func(ctx context.Context) error { return verifyMeta(ctx, n.db, c.decree()) }); err != nil {
 		return err
 	}
-	if err := retry(ctx, "create the join policy tables", func(ctx context.Context) error { return addDoorTables(ctx, n.db) }); err != nil {
+	if err := retry(ctx, "creating the join policy tables", func(ctx context.Context) error { return addDoorTables(ctx, n.db) }); err != nil {
 		return err
 	}
-	if err := retry(ctx, "set an expiry on old admissions", n.store.limitOldAdmissions); err != nil {
+	if err := retry(ctx, "setting an expiry on old admissions", n.store.limitOldAdmissions); err != nil {
 		return err
 	}
 	if _, err := n.store.Members(ctx); err != nil { // and learn who may connect
@@ -168,7 +168,7 @@ func (n *node) settle(ctx context.Context) error {
 // opens them, and one that waits for a leader has opened them.
 func (n *node) survived() error {
 	if err := os.Remove(filepath.Join(n.config.Dir, startsFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("reset the start counter: %w", err)
+		return fmt.Errorf("resetting the start counter: %w", err)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (n *node) survived() error {
 // it was away.
 func (n *node) expelled() error {
 	if err := os.Remove(filepath.Join(n.config.Dir, formedFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("clear the previous membership: %w", err)
+		return fmt.Errorf("clearing the previous membership: %w", err)
 	}
 	return fmt.Errorf("replica %d at %s was removed from the directory while it was offline; it will rejoin on the next start", n.app.ID(), n.config.Address)
 }

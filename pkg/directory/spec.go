@@ -29,7 +29,7 @@ ON CONFLICT (id) DO UPDATE SET revision = excluded.revision, control_planes = ex
 // text is left out when the revision is known already.
 func (s *store) Spec(ctx context.Context, known int64) (*member.Spec, error) {
 	var spec *member.Spec
-	err := retry(ctx, "read the cluster's spec", func(ctx context.Context) (err error) {
+	err := retry(ctx, "reading the cluster's spec", func(ctx context.Context) (err error) {
 		spec, err = s.readSpec(ctx, known)
 		return err
 	})
@@ -61,7 +61,7 @@ func (s *store) WriteSpec(ctx context.Context, spec member.Spec, expected uint64
 	if spec.Revision <= expected {
 		return fmt.Errorf("%w: spec revision %d must be greater than %d", ErrInvalid, spec.Revision, expected)
 	}
-	return retry(ctx, "write the cluster's spec", func(ctx context.Context) error {
+	return retry(ctx, "writing the cluster's spec", func(ctx context.Context) error {
 		n, err := s.write(ctx, writeSpec, int64(spec.Revision), int64(spec.ControlPlanes), spec.Text, int64(expected))
 		if err != nil || n == 1 {
 			return err
@@ -85,7 +85,7 @@ func (s *store) RestoreSpec(ctx context.Context, spec member.Spec) error {
 	if err := validSpec(spec); err != nil {
 		return err
 	}
-	return retry(ctx, "restore the cluster's spec", func(ctx context.Context) error {
+	return retry(ctx, "restoring the cluster's spec", func(ctx context.Context) error {
 		n, err := s.write(ctx, restoreSpec, int64(spec.Revision), int64(spec.ControlPlanes), spec.Text)
 		if err != nil || n == 1 {
 			return err

@@ -106,7 +106,7 @@ func (s *store) ClaimRole(ctx context.Context, c member.Claim) (member.Role, err
 		return member.NoRole, err
 	}
 	var role member.Role
-	err := retry(ctx, "claim a role for "+c.Name, func(ctx context.Context) error {
+	err := retry(ctx, "assigning a role to "+c.Name, func(ctx context.Context) error {
 		if err := s.mayClaim(ctx, c); err != nil {
 			return err
 		}
@@ -190,7 +190,7 @@ func claimed(rows []row, c member.Claim) (member.Role, error) {
 // Members returns all rows, control planes first, each group by name.
 func (s *store) Members(ctx context.Context) ([]member.Member, error) {
 	out := []member.Member{}
-	err := retry(ctx, "read the members", func(ctx context.Context) error {
+	err := retry(ctx, "reading the members", func(ctx context.Context) error {
 		rows, err := s.rows(ctx)
 		if err == nil {
 			s.learn(rows)
@@ -269,7 +269,7 @@ func (s *store) SetPhase(ctx context.Context, inst string, phase member.Phase, d
 		return fmt.Errorf("%w: phase %q with a detail of %d bytes; the phase is required and the detail must be at most %d bytes",
 			ErrInvalid, phase, len(detail), maxDetail)
 	}
-	return retry(ctx, "write the phase of "+inst, func(ctx context.Context) error {
+	return retry(ctx, "recording the phase of "+inst, func(ctx context.Context) error {
 		n, err := s.write(ctx, `UPDATE member SET phase = ?5, detail = ?6
 			WHERE inst = ?4 AND hw <> ?7 AND EXISTS (SELECT 1 FROM meta WHERE `+isTrue+`)`, inst, string(phase), detail, member.UnknownHW)
 		if err != nil || n == 1 {
@@ -306,7 +306,7 @@ func (s *store) find(ctx context.Context, inst string) (row, error) {
 	if err := s.isRevoked(ctx, inst); err != nil {
 		return row{}, err
 	}
-	return row{}, fmt.Errorf("%w: %s not found; it must claim a role first", ErrUnknownMember, inst)
+	return row{}, fmt.Errorf("%w: %s not found; it must request a role first", ErrUnknownMember, inst)
 }
 
 // write executes a statement whose first three parameters are isTrue's, and

@@ -239,7 +239,7 @@ func localRows() []row {
 		{"host-firewall", "ok", "ufw allows", given(hostFirewall(HostFirewall{Name: "ufw", Complete: true}))},
 		{"host-firewall", "fail host-firewall", "Run COMMAND on this server.", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}))},
 		{"host-firewall", "warn host-firewall", "Your own rules", given(hostFirewall(HostFirewall{Name: "firewalld"}))},
-		{"host-firewall", "warn host-firewall", "The agent adds them", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}), func(_ *testing.T, s *Server) {
+		{"host-firewall", "warn host-firewall", "The agent adds the rules", given(hostFirewall(HostFirewall{Name: "ufw", Blocks: true}), func(_ *testing.T, s *Server) {
 			s.Role, s.Cluster.Spec.Host.OpenPorts = member.NoRole, true
 		})},
 		{"api-server", "ok", "ready", nil},

@@ -28,7 +28,7 @@ func (s Server) hostFirewall(ctx context.Context) member.Check {
 	case f.Complete:
 		return ok("%s allows the cluster's traffic", f.Name)
 	case s.Cluster.Spec.Host.OpenPorts && s.Role == member.NoRole:
-		return warn("The agent adds them when it starts (see journalctl -u muster-host).", "%s does not have muster's rules yet", f.Name)
+		return warn("The agent adds the rules when it starts (see journalctl -u muster-host).", "%s does not have muster's rules yet", f.Name)
 	case s.Cluster.Spec.Host.OpenPorts:
 		remedy = "Run " + f.Command + "."
 	}

@@ -95,7 +95,7 @@ func (s Server) clocks(ctx context.Context) member.Check {
 				return coded(codeClockSkew, fail("Check timedatectl on both servers, and configure NTP.", "the clock on %s differs by %s", o.Name, off.Round(time.Second)))
 			}
 		}
-		return ok("the other servers' clocks are within 10 s of this one")
+		return ok("the other servers' clocks are within 10 s of this server's clock")
 	})
 }
 

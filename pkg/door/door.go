@@ -103,7 +103,7 @@ func (c Cluster) former(k Knock) Verdict {
 	case inSight:
 		return no("the hardware ID belongs to %s, which is still reachable", old.Name)
 	case k.Name != "" && k.Name != old.Name:
-		return no("the hardware ID belongs to %s, but the hostname differs", old.Name)
+		return no("the hardware ID belongs to %s, but the joining server has a different hostname", old.Name)
 	case old.TPM != "" && k.TPM != old.TPM:
 		return no("the hardware ID belongs to %s, but the server did not present the TPM recorded for %[1]s", old.Name)
 	case old.TPM != "" && !k.Proven:
@@ -112,7 +112,7 @@ func (c Cluster) former(k Knock) Verdict {
 	case old.Role != member.Worker:
 		return no("the hardware ID belongs to control plane %s, and no TPM was recorded to verify it", old.Name)
 	case k.From != old.Address:
-		return no("the hardware ID belongs to %s, which had the address %s", old.Name, old.Address)
+		return no("the hardware ID belongs to %s, which had a different address (%s)", old.Name, old.Address)
 	case replace.By == cluster.ReplaceOperator:
 		return no("the hardware ID belongs to %s, and spec.servers.replace.by is \"operator\"", old.Name)
 	case silent < after:

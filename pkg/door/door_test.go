@@ -70,8 +70,8 @@ func TestDecide(t *testing.T) {
 
 		{Knock{HW: "hw-w1", Name: "w1"}, nil, "hardware as w1 worker limit=0"},
 		{Knock{HW: "hw-w1"}, nil, "hardware as w1 worker"},
-		{Knock{HW: "hw-w1", Name: "cp1"}, nil, "the hostname differs"},
-		{Knock{HW: "hw-w1", From: netip.MustParseAddr("10.0.0.3")}, nil, "which had the address 10.0.0.1"},
+		{Knock{HW: "hw-w1", Name: "cp1"}, nil, "has a different hostname"},
+		{Knock{HW: "hw-w1", From: netip.MustParseAddr("10.0.0.3")}, nil, "which had a different address (10.0.0.1)"},
 		{Knock{HW: "hw-w1"}, changes{func(c *Cluster, _ *Knock) { c.Spec.Servers.Replace.After = 2 * time.Hour }}, "has been unreachable for 2h"},
 		{Knock{HW: "hw-w1"}, changes{func(c *Cluster, _ *Knock) { c.Spec.Servers.Replace.By = cluster.ReplaceOperator }}, `replace.by is "operator"`},
 		{Knock{HW: "hw-cp2", TPM: "new", Proven: true}, changes{young}, "no TPM was recorded"},

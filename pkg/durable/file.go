@@ -65,7 +65,7 @@ func syncDir(dir string) error {
 		err = errors.Join(syncFile(d), d.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("sync the directory %s: %w", dir, err)
+		return fmt.Errorf("syncing the directory %s: %w", dir, err)
 	}
 	return nil
 }
@@ -91,7 +91,7 @@ func readBounded(path string, limit int64) ([]byte, error) {
 // Flush returns when everything that was written so far to the file systems of
 // these directories, by any program, survives power loss. A directory that does
 // not exist holds nothing to flush.
-func Flush(dirs ...string) error { return inEach(dirs, "flush the file system of", unix.Syncfs) }
+func Flush(dirs ...string) error { return inEach(dirs, "flushing the file system of", unix.Syncfs) }
 
 // inEach does something to each of the directories that exist.
 func inEach(dirs []string, what string, do func(fd int) error) error {
@@ -119,7 +119,7 @@ const synchronous = 0x8
 // one that is made later below these follows them. A file system that knows no such
 // attribute goes on as before.
 func WriteThrough(dirs ...string) error {
-	return inEach(dirs, "enable synchronous writes in", func(fd int) error {
+	return inEach(dirs, "enabling synchronous writes in", func(fd int) error {
 		flags, err := unix.IoctlGetUint32(fd, unix.FS_IOC_GETFLAGS)
 		if err == nil && flags&synchronous == 0 {
 			err = unix.IoctlSetPointerInt(fd, unix.FS_IOC_SETFLAGS, int(flags|synchronous))

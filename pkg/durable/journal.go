@@ -104,10 +104,10 @@ func ReadJournal(path string) ([]Entry, error) {
 func scanJournal(path string) (entries []Entry, whole int64, skipped int, err error) {
 	data, err := readBounded(path, maxJournal)
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("read the journal: %w", err)
+		return nil, 0, 0, fmt.Errorf("reading the journal: %w", err)
 	}
 	if len(data) > maxJournal {
-		return nil, 0, 0, fmt.Errorf("the journal %s exceeds %d bytes: move the file away", path, maxJournal)
+		return nil, 0, 0, fmt.Errorf("the journal %s exceeds %d bytes: move the file to another location", path, maxJournal)
 	}
 	// A torn line may end in zeros or in part of a later line: whatever does not
 	// parse at the very end is cut, what does not parse before that is skipped.
@@ -137,22 +137,22 @@ func (j *Journal) Write(step string, event Event, detail string) error {
 	e := Entry{Time: j.now().UTC(), Boot: j.boot, Step: step, Event: event, Detail: detail}
 	line, err := json.Marshal(e)
 	if err != nil {
-		return fmt.Errorf("write the journal: %w", err)
+		return fmt.Errorf("writing the journal: %w", err)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := j.open(); err != nil {
-		return fmt.Errorf("write the journal: %w", err)
+		return fmt.Errorf("writing the journal: %w", err)
 	}
 	n, err := j.file.Write(append(line, '\n'))
 	if err != nil {
 		// On a full disk half a line may be there, and the next one would become
 		// part of it.
-		return errors.Join(fmt.Errorf("write the journal: %w", err), j.file.Truncate(j.size))
+		return errors.Join(fmt.Errorf("writing the journal: %w", err), j.file.Truncate(j.size))
 	}
 	j.size += int64(n)
 	if err := syncFile(j.file); err != nil {
-		return fmt.Errorf("sync the journal: %w", err)
+		return fmt.Errorf("syncing the journal: %w", err)
 	}
 	j.entries = append(j.entries, e)
 	return nil
@@ -163,10 +163,10 @@ func (j *Journal) Forget() error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if err := j.open(); err != nil {
-		return fmt.Errorf("truncate the journal: %w", err)
+		return fmt.Errorf("truncating the journal: %w", err)
 	}
 	if err := errors.Join(j.file.Truncate(0), syncFile(j.file)); err != nil {
-		return fmt.Errorf("truncate the journal: %w", err)
+		return fmt.Errorf("truncating the journal: %w", err)
 	}
 	j.entries, j.size = nil, 0
 	return nil

@@ -52,7 +52,7 @@ type Found struct {
 // allowAnyFS (spec.unsafe.stateFilesystem). What is in it stays as it is.
 func Open(dir string, allowAnyFS bool) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create the fence state directory: %w", err)
+		return nil, fmt.Errorf("creating the fence state directory: %w", err)
 	}
 	if !allowAnyFS {
 		if err := checkFilesystem(dir); err != nil {
@@ -107,7 +107,7 @@ var forgetful = map[int64]string{
 func checkFilesystem(dir string) error {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return fmt.Errorf("determine the file system type of %s: %w", dir, err)
+		return fmt.Errorf("determining the file system type of %s: %w", dir, err)
 	}
 	name, bad := forgetful[int64(st.Type)]
 	if !bad {
@@ -122,12 +122,12 @@ func checkFilesystem(dir string) error {
 func removeTemporary(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return fmt.Errorf("list the fence state directory: %w", err)
+		return fmt.Errorf("listing the fence state directory: %w", err)
 	}
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), temporaryPrefix) {
 			if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
-				return fmt.Errorf("remove an unfinished write: %w", err)
+				return fmt.Errorf("removing a partially written file: %w", err)
 			}
 		}
 	}
@@ -185,7 +185,7 @@ func (s *Store) Discard() error {
 			continue
 		}
 		if err := os.Remove(x.Path); err != nil {
-			return fmt.Errorf("remove the previous instance's state: %w", err)
+			return fmt.Errorf("removing the previous instance's state: %w", err)
 		}
 		if err := syncDir(s.dir); err != nil {
 			return err
@@ -207,7 +207,7 @@ func (s *Store) Save(state election.State) error {
 		return err
 	}
 	if err := WriteFile(filepath.Join(s.dir, slotNames[election.StateFileOf(state.Seq)]), data, 0o600); err != nil {
-		return fmt.Errorf("write the fence state: %w", err)
+		return fmt.Errorf("writing the fence state: %w", err)
 	}
 	s.seq = state.Seq
 	return nil
@@ -217,10 +217,10 @@ func (s *Store) Save(state election.State) error {
 func sameBytes(path string, want []byte) error {
 	got, err := readBounded(path, int64(len(want)))
 	if err != nil {
-		return fmt.Errorf("verify the written file: %w", err)
+		return fmt.Errorf("verifying the written file: %w", err)
 	}
 	if !bytes.Equal(got, want) {
-		return fmt.Errorf("verify %s: the %d bytes read differ from the %d bytes written; the disk or its file system is faulty", path, len(got), len(want))
+		return fmt.Errorf("verifying %s: the %d bytes read differ from the %d bytes written; the disk or its file system is faulty", path, len(got), len(want))
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (s State) check() error {
 		}
 	}
 	if s.Sealed.Closed && s.Sealed.CAHash == "" {
-		return errors.New("it is marked as closed, but the cluster is not sealed")
+		return errors.New("a second voting etcd member is recorded, but the cluster is not sealed")
 	}
 	if l, _, ok := s.Leader(); s.GoMarker && (!ok || !s.GoDecided() || l.Inst != s.Inst) {
 		return errors.New("the GO marker is set, but GO was not granted to this instance")

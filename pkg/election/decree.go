@@ -141,7 +141,7 @@ func (c Core) Explain() string {
 	}
 	if len(c.roll.eligible) == 0 {
 		return fmt.Sprintf("no leader yet: %s (%s), but none of these servers is eligible to be a control plane; "+
-			"boot a server that matches spec.servers.eligible, or check its tag and hostname", here, strings.Join(d.Present, ", "))
+			"boot a server that matches spec.servers.eligible, or check the tags and hostnames of these servers", here, strings.Join(d.Present, ", "))
 	}
 	if c.self.Eligible && !c.fit.LeaderFit {
 		return "no leader yet: enough servers are present, but this server is not ready to lead: " + c.reasons()
@@ -173,7 +173,7 @@ func (c Core) explainExclusion() string {
 		if said := c.claimedCAs(); said != "" {
 			text += "; the reachable servers belong to another cluster: " + said
 		}
-		return text + "; check that a cluster server is powered on, that its gossip port is reachable, and that spec.join.ca is correct"
+		return text + "; check that a server in the target cluster is powered on, that its gossip port is reachable, and that spec.join.ca is correct"
 	}
 	if b == excludedNoElector {
 		if d := c.Decree(); d.Phase == PhaseForming && d.Votes < d.Quorum {
@@ -193,19 +193,19 @@ func (c Core) explainExclusion() string {
 func (c Core) explainLeader(d Decree) string {
 	if d.Mine {
 		if !c.fit.GoFit {
-			return "this server is the leader, but is not ready for GO: " + c.reasons()
+			return "this server is the leader, but is not ready for the GO vote: " + c.reasons()
 		}
-		return "this server is the leader and is requesting GO: " + c.describeVotes(d)
+		return "this server is the leader and is requesting the GO vote: " + c.describeVotes(d)
 	}
 	if !c.roll.has(d.Leader.Inst) {
-		text := fmt.Sprintf("%s is the leader of epoch %d, but does not have GO and is not responding; power it on, or wait %s for the other servers to elect a new leader",
+		text := fmt.Sprintf("%s is the leader of epoch %d, but has not won the GO vote and is not responding; power it on, or wait %s for the other servers to elect a new leader",
 			d.Leader.Name, d.Epoch, silenceDelay)
 		if d.Votes < d.Quorum {
 			text += ", which requires a quorum: " + c.describeVotes(d)
 		}
 		return text
 	}
-	return fmt.Sprintf("%s is the leader of epoch %d and is preparing for GO; run bootstrap status on that server for details", d.Leader.Name, d.Epoch)
+	return fmt.Sprintf("%s is the leader of epoch %d and is preparing for the GO vote; run bootstrap status on that server for details", d.Leader.Name, d.Epoch)
 }
 
 func (c Core) explainGo(d Decree) string {

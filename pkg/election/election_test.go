@@ -170,7 +170,7 @@ func TestUnfitLeader(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(unfitDelay - time.Second)
 	w.wantPhases("leader leader leader")
-	if got := w.servers[0].core.Explain(); got != "this server is the leader, but is not ready for GO: kubelet is missing" {
+	if got := w.servers[0].core.Explain(); got != "this server is the leader, but is not ready for the GO vote: kubelet is missing" {
 		t.Errorf("Explain = %q", got)
 	}
 	w.run(2 * time.Second)
@@ -209,7 +209,7 @@ func TestSilentLeader(t *testing.T) {
 	w.meet(w.servers[1:]...)
 	w.run(silenceDelay - time.Second)
 	w.wantPhases("off leader leader leader")
-	if got := w.servers[2].core.Explain(); !strings.Contains(got, "cp0 is the leader of epoch 0, but does not have GO and is not responding") {
+	if got := w.servers[2].core.Explain(); !strings.Contains(got, "cp0 is the leader of epoch 0, but has not won the GO vote and is not responding") {
 		t.Errorf("Explain = %q", got)
 	}
 	w.run(rankDelay * 4)

@@ -121,7 +121,7 @@ func TestCopyOfADisk(t *testing.T) {
 	w.run(time.Hour)
 	for s, other := range map[*server]string{holder: "10.0.0.4", double: "10.0.0.1"} {
 		want := "this server's instance " + holder.disk.Inst + " is also running at " + other + ": two servers booted from copies of the same disk, and both have stopped; " +
-			"power off one, remove /var/lib/muster on it and boot it again, and the other will continue automatically; if you do not boot it again, run systemctl restart muster on the other"
+			"power off one, remove /var/lib/muster on it and boot it again; the other server will then continue automatically; if you leave the first server powered off, run systemctl restart muster on the other server"
 		if got := w.only(s); got != want {
 			t.Errorf("%s: %s", s.self.Name, got)
 		}

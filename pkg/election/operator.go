@@ -88,12 +88,12 @@ func (c Core) previewLower() (Preview, error) {
 	case c.state.Lowered:
 		return Preview{}, fmt.Errorf("the quorum has already been lowered to %d of %d", low, n)
 	case c.cfg.Q <= low:
-		return Preview{}, fmt.Errorf("the quorum is already %d of %d and cannot be lowered: both sides of a network partition could elect a leader", c.cfg.Q, n)
+		return Preview{}, fmt.Errorf("the quorum is already %d of %d and cannot be lowered: with fewer votes, both sides of a network partition could elect a leader", c.cfg.Q, n)
 	}
 	before, after := Tolerated(n, c.cfg.Q), Tolerated(n, low)
 	return Preview{
 		Effects: []string{fmt.Sprintf("the quorum will be %d of %d servers instead of %d; the change is saved to disk and sent to all reachable servers", low, n, c.cfg.Q)},
-		Risks: []string{fmt.Sprintf("the number of wiped or surplus servers that the vote tolerates drops from %d to %d: make sure that at most %[2]d servers "+
+		Risks: []string{fmt.Sprintf("the number of wiped or surplus servers that the election can tolerate drops from %d to %d: make sure that at most %[2]d servers "+
 			"have been reinstalled since their first boot, and that at most %[3]d are running with this user-data", before, after, n)},
 	}, nil
 }
@@ -106,11 +106,11 @@ func (c Core) previewSupersede(e Supersede) (Preview, error) {
 	case e.Epoch != epoch:
 		return Preview{}, fmt.Errorf("epoch %d is not the current epoch: GO for epoch %d is held by %s (hardware %s)", e.Epoch, epoch, l.Name, l.HW)
 	case e.Dead != l.HW:
-		return Preview{}, fmt.Errorf("hardware %s does not hold GO for epoch %d: it is held by %s (hardware ID %s)", e.Dead, epoch, l.Name, l.HW)
+		return Preview{}, fmt.Errorf("hardware %s does not hold GO for epoch %d: GO is held by %s (hardware ID %s)", e.Dead, epoch, l.Name, l.HW)
 	case l.Inst == c.state.Inst:
 		return Preview{}, errors.New("this server holds GO and cannot supersede itself")
 	case l.HW == c.state.Hardware.HW:
-		return Preview{}, fmt.Errorf("this server was reinstalled on the hardware that holds GO and cannot take part in this vote; run the command on one of: %s", c.successors())
+		return Preview{}, fmt.Errorf("this server was reinstalled on the hardware of the leader to be superseded, and cannot take part in this vote; run the command on one of: %s", c.successors())
 	}
 	if why := c.refuseToSupersede(e.LoseCluster); why != "" {
 		return Preview{}, errors.New(why)
@@ -144,7 +144,7 @@ func (c Core) supersedePreview(e Supersede, l Leader) Preview {
 	if c.state.IsSealed() {
 		o.Risks = []string{
 			fmt.Sprintf("if %s is still running, there will be two clusters: power it off or disconnect it before you confirm, and never boot it from its disk again: "+
-				"it would run the old cluster and announce its addresses until it receives the new decree", l.Name),
+				"it would run the old cluster and announce its addresses until it learns that it was superseded", l.Name),
 			"the cluster is sealed: all of its data will be lost, and every node that joined it must be reset",
 		}
 	}
@@ -174,7 +174,7 @@ func (c *Core) refuseToSupersede(loseCluster bool) string {
 	case c.state.Sealed.Closed:
 		return "too late to supersede: etcd already has a second voting member; restore etcd from a surviving member or a snapshot, or start over with a new spec.id"
 	case c.state.IsSealed() && !loseCluster:
-		return fmt.Sprintf("epoch %d is sealed and its cluster exists (CA %s); to abandon the entire cluster, add --lose-cluster", epoch, l.CAHash)
+		return fmt.Sprintf("the cluster was already formed in epoch %d (CA %s); to abandon the entire cluster, add --lose-cluster", epoch, l.CAHash)
 	case c.roll.has(l.Inst):
 		return fmt.Sprintf("%s is still reachable from %s; power it off or disconnect it, and wait until bootstrap status no longer lists it", l.Name, c.self.Name)
 	}

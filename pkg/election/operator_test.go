@@ -18,7 +18,7 @@ func TestLower(t *testing.T) {
 	w.run(time.Hour)
 	w.wantPhases("forming forming forming forming forming")
 	order, err := w.servers[1].core.Preview(Lower{})
-	if err != nil || !strings.Contains(order.Risks[0], "wiped or surplus servers that the vote tolerates drops from 2 to 0") {
+	if err != nil || !strings.Contains(order.Risks[0], "wiped or surplus servers that the election can tolerate drops from 2 to 0") {
 		t.Errorf("%+v, %v", order, err)
 	}
 	w.step(w.servers[1], Lower{})

@@ -83,7 +83,7 @@ func (c Core) firstControlPlaneGone() string {
 // supersededText is for a server whose GO was replaced.
 func (c Core) supersededText() string {
 	l, epoch, led := c.state.Leader()
-	text := "this server held GO and was superseded by an operator"
+	text := "this server was elected to create the first control plane, but was superseded by an operator"
 	if led {
 		text += fmt.Sprintf(": %s is now the leader of epoch %d", l.Name, epoch)
 	}
@@ -104,7 +104,7 @@ func (c Core) explainSurplus() []string {
 			"or set spec.identity.source to mac if the firmware gives every server the same UUID", number, hw, strings.Join(lives, ", "), verdict, off))
 	}
 	if n := c.surplus(); n > 0 {
-		text := fmt.Sprintf("%d servers share this user-data, which expects %d: %s", c.cfg.N+n, c.cfg.N, c.names(c.roll.hardware))
+		text := fmt.Sprintf("%d servers share this user-data, but spec.servers.expect is %d: %s", c.cfg.N+n, c.cfg.N, c.names(c.roll.hardware))
 		if limit := c.cfg.N + Tolerated(c.cfg.N, c.quorum(c.state.known())); c.cfg.N+n > limit {
 			text += fmt.Sprintf("; voting is suspended with more than %d servers: power off the surplus servers, or list the voters in spec.servers.electors", limit)
 		}

@@ -259,7 +259,7 @@ func (s *step) vote(from Sender, m Message) {
 	}
 	if s.state.GoDecided() {
 		if why := s.refuseToSupersede(m.LoseCluster); why != "" {
-			s.note("refused a request from " + m.Name + " to supersede the GO holder: " + why)
+			s.note("refused a request from " + m.Name + " to supersede the leader: " + why)
 			s.send(from.Inst, Message{Kind: MsgTell, Refusal: why})
 			return
 		}

@@ -63,7 +63,7 @@ func (c *Core) callRoll(seen []Peer) roll {
 			r.peers = append(r.peers, p)
 		case p.Address.IsValid() && p.Address != self.Address:
 			r.clone = fmt.Sprintf("this server's instance %s is also running at %s: two servers booted from copies of the same disk, and both have "+
-				"stopped; power off one, remove /var/lib/muster on it and boot it again, and the other will continue automatically; if you do not boot it again, run systemctl restart muster on the other", p.Inst, p.Address)
+				"stopped; power off one, remove /var/lib/muster on it and boot it again; the other server will then continue automatically; if you leave the first server powered off, run systemctl restart muster on the other server", p.Inst, p.Address)
 		}
 	}
 	slices.SortFunc(r.peers, func(a, b Peer) int {

@@ -73,7 +73,7 @@ func TestSurplus(t *testing.T) {
 	w.meet(w.servers...)
 	w.run(time.Hour)
 	w.wantPhases("forming forming forming forming forming forming")
-	want := "6 servers share this user-data, which expects 3: cp0, cp1, cp2, cp3, cp4, cp5; voting is suspended with more than 5 servers: " +
+	want := "6 servers share this user-data, but spec.servers.expect is 3: cp0, cp1, cp2, cp3, cp4, cp5; voting is suspended with more than 5 servers: " +
 		"power off the surplus servers, or list the voters in spec.servers.electors"
 	if diff := cmp.Diff([]string{want}, w.servers[4].core.Problems()); diff != "" {
 		t.Error(diff)

@@ -63,7 +63,7 @@ func union(before, now []string) []string {
 func clonedText(was, is Hardware) string {
 	if was.HW == is.HW {
 		return fmt.Sprintf("the state on this disk was created on a server with the same hardware ID %s but different network cards (%s, now %s): "+
-			"the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance",
+			"the disk was cloned to a server with the same UUID, or all network cards were replaced; this server continues as a new instance",
 			is.HW, strings.Join(was.MACs, " "), strings.Join(is.MACs, " "))
 	}
 	return fmt.Sprintf("the state on this disk was created on hardware %s, but this server has hardware ID %s: the disk was cloned or moved, or spec.identity.source was changed; "+

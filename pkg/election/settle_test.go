@@ -40,7 +40,7 @@ func TestSettle(t *testing.T) {
 		{"cloned to other hardware", &kept, Hardware{HW: "i"}, State{SpecID: testSpec, Config: cfg.Hash(), N: 3, Hardware: Hardware{HW: "i"}, Inst: "new"}, Fresh, "the disk was cloned or moved, or spec.identity.source was changed"},
 		{"cloned to a board with the same UUID", &kept, Hardware{HW: "h", MACs: []string{"0c:42:a1:00:00:02"}},
 			State{SpecID: testSpec, Config: cfg.Hash(), N: 3, Hardware: Hardware{HW: "h", MACs: []string{"0c:42:a1:00:00:02"}}, Inst: "new"}, Fresh,
-			"with the same hardware ID h but different network cards (0c:42:a1:00:00:01, now 0c:42:a1:00:00:02): the disk was cloned to a board with the same UUID, or all cards were replaced"},
+			"with the same hardware ID h but different network cards (0c:42:a1:00:00:01, now 0c:42:a1:00:00:02): the disk was cloned to a server with the same UUID, or all network cards were replaced"},
 		{"another cluster's", change(func(s *State) { s.SpecID = "other" }), hw, *change(func(s *State) { s.SpecID = "other" }), Foreign, "belongs to cluster other, but the user-data is for cluster " + testSpec},
 		{"another cluster's, of other hardware", change(func(s *State) { s.SpecID, s.Hardware.HW = "other", "i" }), hw,
 			*change(func(s *State) { s.SpecID, s.Hardware.HW = "other", "i" }), Foreign, "no changes were made"},

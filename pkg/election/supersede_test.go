@@ -85,7 +85,7 @@ func (w *world) comeBack(t *testing.T) {
 	if diff := cmp.Diff([]string{"sha256:ca-inst001"}, old.disk.VoidCAs()); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server held GO and was superseded by an operator: cp2 is now the leader of epoch 1; the control plane on this server belongs to an earlier epoch and will not be started;") {
+	if _, err := old.core.Preview(Lower{}); err == nil || !strings.Contains(err.Error(), "this server was elected to create the first control plane, but was superseded by an operator: cp2 is now the leader of epoch 1; the control plane on this server belongs to an earlier epoch and will not be started;") {
 		t.Errorf("an act there: %v", err)
 	}
 }
@@ -99,7 +99,7 @@ func TestSupersedeRefused(t *testing.T) {
 		want string
 	}{
 		{"another epoch", Supersede{Epoch: 1, Dead: "hw00"}, "epoch 1 is not the current epoch: GO for epoch 0 is held by cp0 (hardware hw00)"},
-		{"another server", Supersede{Dead: "hw02"}, "hardware hw02 does not hold GO for epoch 0: it is held by cp0 (hardware ID hw00)"},
+		{"another server", Supersede{Dead: "hw02"}, "hardware hw02 does not hold GO for epoch 0: GO is held by cp0 (hardware ID hw00)"},
 	} {
 		if got := refusal(w.servers[1], c.act); got != c.want {
 			t.Errorf("%s: %q, expected %q", c.name, got, c.want)
@@ -119,7 +119,7 @@ func TestSupersedeRefused(t *testing.T) {
 	w.run(time.Minute)
 	w.servers[0].up = false
 	w.meet(w.servers[1:]...)
-	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "epoch 0 is sealed and its cluster exists (CA sha256:ca-inst001)") {
+	if got := refusal(w.servers[1], act); !strings.HasPrefix(got, "the cluster was already formed in epoch 0 (CA sha256:ca-inst001)") {
 		t.Errorf("sealed: %q", got)
 	}
 	act.LoseCluster = true
@@ -151,7 +151,7 @@ func TestSupersedeAfterReinstall(t *testing.T) {
 	w.run(time.Minute)
 	w.wantPhases("go go go")
 	act := Supersede{Dead: "hw00"}
-	if got := refusal(w.servers[0], act); got != "this server was reinstalled on the hardware that holds GO and cannot take part in this vote; run the command on one of: cp1, cp2" {
+	if got := refusal(w.servers[0], act); got != "this server was reinstalled on the hardware of the leader to be superseded, and cannot take part in this vote; run the command on one of: cp1, cp2" {
 		t.Errorf("%q", got)
 	}
 	w.step(w.servers[2], act)

@@ -225,7 +225,7 @@ func Parse(data []byte) (Keys, error) {
 		return Keys{}, fmt.Errorf("found kind %.50q with apiVersion %.50q, expected %s with %s", c.Kind, c.APIVersion, kind, apiVersion)
 	}
 	if len(c.Resources) != 1 || !slices.Equal(c.Resources[0].Resources, []string{"secrets"}) {
-		return Keys{}, errors.New("unsupported resources: muster only encrypts secrets")
+		return Keys{}, errors.New("unsupported resources: muster encrypts only Secrets")
 	}
 	p := c.Resources[0].Providers
 	plain := len(p) == 2 && p[0].Secretbox == nil
@@ -233,7 +233,7 @@ func Parse(data []byte) (Keys, error) {
 		slices.Reverse(p)
 	}
 	if len(p) != 2 || p[0].Secretbox == nil || p[0].Identity != nil || p[1].Identity == nil || p[1].Secretbox != nil {
-		return Keys{}, errors.New("unsupported providers: expected one secretbox provider and identity")
+		return Keys{}, errors.New("unsupported providers: expected one secretbox provider and one identity provider")
 	}
 	k, err := parseKeys(p[0].Secretbox.Keys)
 	k.plain = plain

@@ -252,11 +252,11 @@ func (k *Keeper) recall() memory {
 func (k *Keeper) remember(m memory) error {
 	b, err := json.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("save the firewall state: %w", err)
+		return fmt.Errorf("saving the firewall state: %w", err)
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(k.file), filepath.Base(k.file)+".*")
 	if err != nil {
-		return fmt.Errorf("save the firewall state: %w", err)
+		return fmt.Errorf("saving the firewall state: %w", err)
 	}
 	_, err = tmp.Write(append(b, '\n'))
 	err = errors.Join(err, tmp.Close())
@@ -264,7 +264,7 @@ func (k *Keeper) remember(m memory) error {
 		err = os.Rename(tmp.Name(), k.file)
 	}
 	if err != nil {
-		return fmt.Errorf("save the firewall state: %w", errors.Join(err, os.Remove(tmp.Name())))
+		return fmt.Errorf("saving the firewall state: %w", errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ const groupNFTables = 7
 func watchKernel(ctx context.Context, changed func()) error {
 	s, err := nl.Subscribe(unix.NETLINK_NETFILTER, groupNFTables)
 	if err != nil {
-		return fmt.Errorf("subscribe to nftables events: %w", err)
+		return fmt.Errorf("subscribing to nftables events: %w", err)
 	}
 	defer context.AfterFunc(ctx, s.Close)()
 	defer s.Close()
@@ -32,7 +32,7 @@ func watchKernel(ctx context.Context, changed func()) error {
 			changed()
 			continue
 		case err != nil:
-			return fmt.Errorf("receive nftables events: %w", err)
+			return fmt.Errorf("receiving nftables events: %w", err)
 		case from.Pid != nl.PidKernel:
 			continue // another process may send to our socket
 		}

@@ -76,7 +76,7 @@ func (h *Host) checkArtefacts(ctx context.Context) error {
 			return fmt.Errorf("checking the version: %w", err)
 		}
 		if have := strings.TrimPrefix(strings.TrimSpace(string(out)), v.before); have != want {
-			return fmt.Errorf("%s is %s, but spec.kubernetes.version is %s: pin that version with userdata lock, bake an image with it, or change the cluster file", v.argv[0], have, want)
+			return fmt.Errorf("%s is %s, but spec.kubernetes.version is %s: pin that version with userdata lock, bake an image with that version, or change the cluster file", v.argv[0], have, want)
 		}
 	}
 	return nil

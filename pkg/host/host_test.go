@@ -286,7 +286,7 @@ func TestPrepareSaysWhy(t *testing.T) {
 			},
 			[]string{"984 MiB of memory, but a control plane requires 1700", "spec.servers.eligible"},
 		},
-		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"overlay (containerd stores images in it)", "CONFIG_OVERLAY_FS"}},
+		"no overlay": {func(h *Host, m *machine) { m.deaf = true }, []string{"overlay (needed by containerd to store images)", "CONFIG_OVERLAY_FS"}},
 		"no forwarding": {
 			func(h *Host, m *machine) {
 				m.deaf = true

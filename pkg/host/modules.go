@@ -29,8 +29,8 @@ type module struct {
 func modulesFor(spec cluster.Spec, container bool) []module {
 	flannel, calico := spec.Network.PodNetwork == cluster.PodNetworkFlannel, spec.Network.PodNetwork == cluster.PodNetworkCalico
 	all := []module{
-		{"overlay", "CONFIG_OVERLAY_FS", "containerd stores images in it", true},
-		{"br_netfilter", "CONFIG_BRIDGE_NETFILTER", "Services need it to reach pods on a bridge, as with flannel", flannel},
+		{"overlay", "CONFIG_OVERLAY_FS", "needed by containerd to store images", true},
+		{"br_netfilter", "CONFIG_BRIDGE_NETFILTER", "needed for Services to reach pods on a bridge, such as flannel's", flannel},
 	}
 	if container { // its host loads the others on first use, and /sys/module may be hidden
 		return all
@@ -38,16 +38,16 @@ func modulesFor(spec cluster.Spec, container bool) []module {
 	require := func(name, option, why string) { all = append(all, module{name, option, why, true}) }
 	mode := spec.Kubernetes.KubeProxyMode()
 	if flannel || calico {
-		require("vxlan", "CONFIG_VXLAN", "the pod network's tunnels use it")
+		require("vxlan", "CONFIG_VXLAN", "needed for the pod network's tunnels")
 	}
 	if mode == "iptables" {
-		require("xt_recent", "CONFIG_NETFILTER_XT_MATCH_RECENT", "kube-proxy uses it in iptables mode")
+		require("xt_recent", "CONFIG_NETFILTER_XT_MATCH_RECENT", "needed by kube-proxy in iptables mode")
 	}
 	if mode == "ipvs" {
-		require("ip_vs", "CONFIG_IP_VS", "kube-proxy uses it in ipvs mode")
+		require("ip_vs", "CONFIG_IP_VS", "needed by kube-proxy in ipvs mode")
 	}
 	if mode == "ipvs" || calico && mode == "iptables" {
-		require("ip_set", "CONFIG_IP_SET", "kube-proxy in ipvs mode and Calico in iptables mode use it")
+		require("ip_set", "CONFIG_IP_SET", "needed by kube-proxy in ipvs mode and by Calico in iptables mode")
 	}
 	return all
 }

@@ -84,7 +84,7 @@ func (h *Host) writeRegistries() error {
 			if err := os.Rename(h.path(hosts), h.path(path.Join(dir, userHostsFile))); err != nil {
 				return fmt.Errorf("keeping a copy of %s: %w", hosts, err)
 			}
-			h.Log.Warn("spec.registries replaces an existing hosts.toml, which is restored when the entry is removed", "file", hosts, "copy", userHostsFile)
+			h.Log.Warn("spec.registries replaces an existing hosts.toml; the original file will be restored when the registry is removed from spec.registries", "file", hosts, "copy", userHostsFile)
 		}
 		// hosts.toml comes first, because it marks the directory for removeRegistry.
 		if err := h.syncFile(configFile{hosts, hostsTOML(r, all), 0o600}); err != nil {

@@ -88,7 +88,7 @@ type SealKey struct {
 func NewSealKey() (*SealKey, error) {
 	private, err := sealKEM().GenerateKey()
 	if err != nil {
-		return nil, fmt.Errorf("generating a sealing key: %w", err)
+		return nil, fmt.Errorf("generating an encryption key: %w", err)
 	}
 	return &SealKey{private: private}, nil
 }
@@ -100,7 +100,7 @@ func (k *SealKey) Public() []byte { return k.private.PublicKey().Bytes() }
 func (k *SealKey) Open(info string, sealed []byte) ([]byte, error) {
 	plaintext, err := hpke.Open(k.private, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), sealed)
 	if err != nil {
-		return nil, fmt.Errorf("opening %d sealed bytes for %q: the data is corrupt, or was sealed with a different key or purpose: %w", len(sealed), info, err)
+		return nil, fmt.Errorf("decrypting %d bytes for %q: the data is corrupt, or was encrypted with a different key or for a different purpose: %w", len(sealed), info, err)
 	}
 	return plaintext, nil
 }
@@ -115,7 +115,7 @@ func Seal(receiverPublic []byte, info string, plaintext []byte) ([]byte, error) 
 	}
 	sealed, err := hpke.Seal(public, hpke.HKDFSHA256(), hpke.AES256GCM(), []byte(info), plaintext)
 	if err != nil {
-		return nil, fmt.Errorf("sealing for %q: %w", info, err)
+		return nil, fmt.Errorf("encrypting data for %q: %w", info, err)
 	}
 	return sealed, nil
 }

@@ -57,7 +57,7 @@ func (n Notary) Signer(body, signature []byte) (inst, hw string, err error) {
 		err = cmp.Or(leaf.CheckSignatureFrom(issuer), leaf.CheckSignature(x509.PureEd25519, statement(body), signature[:ed25519.SignatureSize]))
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("not signed by a member: %w", err)
+		return "", "", fmt.Errorf("not signed by a cluster member: %w", err)
 	}
 	return namesOf(leaf)
 }

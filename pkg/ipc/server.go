@@ -69,7 +69,7 @@ func Serve(ctx context.Context, l net.Listener, h http.Handler, grace time.Durat
 	serving.Go(func() { failed <- server.Serve(l) })
 	select {
 	case err := <-failed:
-		return fmt.Errorf("serving a socket: %w", err)
+		return fmt.Errorf("serving requests on a socket: %w", err)
 	case <-ctx.Done():
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)

@@ -79,7 +79,7 @@ func (o EtcdOrder) restore(ctx context.Context, etcdutl Etcdutl) error {
 		return fmt.Errorf("checking %s: %w", o.Database, err)
 	}
 	if has.Revision <= 0 || has.Revision >= o.Life.Revision() {
-		return fmt.Errorf("%s has revision %d, expected 1 to %d: the database is empty, or comes from a later restore", o.Database, has.Revision, o.Life.Revision()-1)
+		return fmt.Errorf("%s has revision %d, expected 1 to %d: the database is empty, or was saved after a later restore", o.Database, has.Revision, o.Life.Revision()-1)
 	}
 	peer := etcd.PeerURL(o.Life.Address)
 	_, err = etcdutl(ctx, o.Image, o.Database, "snapshot", "restore", "/etcd.db", "--data-dir", etcdRestored,

@@ -205,7 +205,7 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 		return nil
 	}
 	if r.step == NotOurs {
-		return fmt.Errorf("%w: found %s, with no record in muster's journal; if you do not need this installation, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
+		return fmt.Errorf("%w: found %s, but muster has no record of running kubeadm; if you do not need this installation, run kubeadm reset and remove /var/lib/etcd", ErrNotOurs, FindEvidence(k.Root, time.Now()))
 	}
 	// kubeadm may have outlived an agent that was restarted: then wait for it.
 	underway, err := k.Units.Activating(ctx, r.unit)

@@ -103,7 +103,7 @@ func EnsureAuthorities(dir string, write WriteFile, now time.Time, void ...strin
 // made for a leadership that went to another one is replaced.
 func Adopt(a Authorities, pinned, dir string, write WriteFile) error {
 	if a.hash != pinned {
-		return fmt.Errorf("rejected certificate authorities with hash %s: the decree pins %s; find out which server sent them, and see journalctl -u muster on that server", a.hash, pinned)
+		return fmt.Errorf("rejected certificate authorities with hash %s: expected %s; find out which server sent them, and see journalctl -u muster on that server", a.hash, pinned)
 	}
 	if have, err := ReadAuthorities(dir); err == nil && have.hash == a.hash {
 		return nil

@@ -195,7 +195,7 @@ func TestAdopt(t *testing.T) {
 		t.Fatal(err)
 	}
 	cluster, other := authorities(t), authorities(t)
-	if err := Adopt(other, cluster.CAHash(), dir, write); err == nil || !strings.Contains(err.Error(), "the decree pins") {
+	if err := Adopt(other, cluster.CAHash(), dir, write); err == nil || !strings.Contains(err.Error(), "expected "+cluster.CAHash()) {
 		t.Errorf("authorities that the decree does not pin: %v", err)
 	}
 	for range 2 {

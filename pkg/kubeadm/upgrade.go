@@ -236,7 +236,7 @@ func (u *Upgrades) kubeadmFailed(ctx context.Context, f *upgradeFile, err error)
 		// A copy may have filled the disk, and the rollback has to be recorded there.
 		return fatal{errors.Join(err, u.removeEtcdCopies())}
 	case says(err, throttledTexts...), says(err, slowTexts...) && u.Now().Sub(f.Since) < u.busyTimeout():
-		return hindered{fmt.Errorf("the API server is overloaded, so kubeadm will run again: %s", reason(err))}
+		return hindered{fmt.Errorf("the API server is overloaded, so kubeadm upgrade will be retried: %s", reason(err))}
 	}
 	return err
 }

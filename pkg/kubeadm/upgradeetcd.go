@@ -82,7 +82,7 @@ func (u *Upgrades) etcdChanges(ctx context.Context, version string) (bool, error
 	}
 	out, err := u.Run(ctx, filepath.Join(layout.Versions, version, "kubeadm"), "config", "images", "list", "--kubernetes-version", version)
 	if err != nil {
-		return false, fmt.Errorf("listing the images of kubeadm %s: %w", version, err)
+		return false, fmt.Errorf("listing the images that kubeadm %s requires: %w", version, err)
 	}
 	for _, name := range strings.Fields(string(out)) {
 		if tag, found := tagOf(name, "etcd"); found {

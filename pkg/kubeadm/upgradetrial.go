@@ -64,7 +64,7 @@ func (t trial) run(ctx context.Context) error {
 		case spent >= t.within:
 			return fmt.Errorf("%w: timed out after %s", failure, t.within)
 		case unanswered > t.busyTimeout && (throttled || t.remote):
-			return hindered{fmt.Errorf("the API server is overloaded or unreachable, so the upgrade is waiting: %w", err)}
+			return hindered{fmt.Errorf("the API server is overloaded or unreachable, so the upgrade is delayed: %w", err)}
 		case unanswered > t.busyTimeout:
 			return fmt.Errorf("%w: no response for %s", err, t.busyTimeout)
 		}

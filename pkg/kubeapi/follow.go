@@ -101,7 +101,7 @@ func (c *collection[O]) event(e Event) error {
 	var i item[O]
 	if e.Type == Bookmark {
 		if err := json.Unmarshal(e.Object, &i.meta); err != nil {
-			return fmt.Errorf("reading a bookmark: %w", err)
+			return fmt.Errorf("reading a watch bookmark: %w", err)
 		}
 	} else if err := json.Unmarshal(e.Object, &i); err != nil {
 		return fmt.Errorf("reading a changed object: %w", err)

@@ -68,7 +68,7 @@ type User struct {
 // Kubeconfig is a file for one user and one server.
 func Kubeconfig(server string, caPEM []byte, user User) ([]byte, error) {
 	if u, err := url.Parse(server); err != nil || u.Scheme != "https" || u.Host == "" {
-		return nil, fmt.Errorf("the server is %q, expected https://host:port", server)
+		return nil, fmt.Errorf("the server URL is %q, expected https://host:port", server)
 	}
 	if !x509.NewCertPool().AppendCertsFromPEM(caPEM) {
 		return nil, errors.New("no certificate found in the cluster CA data")
@@ -119,7 +119,7 @@ func parse(data []byte, read func(string) ([]byte, error)) (Access, error) {
 		}
 		u, err := url.Parse(n.Cluster.Server)
 		if err != nil || u.Scheme != "https" || u.Host == "" {
-			return Access{}, fmt.Errorf("cluster %q: the server is %q, expected https://host:port", n.Name, n.Cluster.Server)
+			return Access{}, fmt.Errorf("cluster %q: the server URL is %q, expected https://host:port", n.Name, n.Cluster.Server)
 		}
 		ca, err := inlineOrFile(n.Cluster.CAData, n.Cluster.CAFile, read)
 		if err != nil {

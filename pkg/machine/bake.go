@@ -81,7 +81,7 @@ func (p Pinned) checkAgent(want string) error {
 		return err
 	}
 	if want != "" && have != want {
-		return ipc.OfKind(fmt.Errorf("the agent %s has sha256 %s, but the lock file pins %s, which servers would download at first boot; pass the pinned agent with --agent FILE", p.Agent, have, want), bootstrap.ErrInvalid)
+		return ipc.OfKind(fmt.Errorf("the agent %s has sha256 %s, but the lock file pins %s, so servers would download a different agent at first boot; pass the pinned agent with --agent FILE", p.Agent, have, want), bootstrap.ErrInvalid)
 	}
 	return nil
 }

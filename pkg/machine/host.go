@@ -124,6 +124,6 @@ func (p preparation) keepRoutes(ctx context.Context) error {
 	if err := durable.WriteFile(at, content, 0o644); err != nil {
 		return err
 	}
-	p.log.Info("configured systemd-networkd to keep foreign routes; this takes effect at its next start, and muster does not restart it", "unit", unit, "file", path)
+	p.log.Info("configured systemd-networkd to keep muster's routes; the setting takes effect when systemd-networkd is next restarted", "unit", unit, "file", path)
 	return nil
 }

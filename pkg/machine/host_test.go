@@ -42,7 +42,7 @@ func TestNetworkdDropIn(t *testing.T) {
 				t.Errorf("%s lacks %s:\n%s", path, key, got)
 			}
 		}
-		if said := log.String(); strings.Count(said, "muster does not restart it") != 1 {
+		if said := log.String(); strings.Count(said, "takes effect when systemd-networkd is next restarted") != 1 {
 			t.Errorf("the journal says %q, want once that networkd is not restarted", said)
 		}
 	}

@@ -56,7 +56,7 @@ func (r restorer) Saved(life election.Life) (bootstrap.Saved, error) {
 	dir := kubeadm.Unpacked(life.Snapshot)
 	found, err := durable.Read(dir + layout.Elect)
 	if err != nil || found.State == nil {
-		return bootstrap.Saved{}, cmp.Or(err, errors.New("the snapshot is not unpacked on this server, or does not contain the decree; run bootstrap restore again"))
+		return bootstrap.Saved{}, cmp.Or(err, errors.New("the snapshot is not unpacked on this server, or does not contain the cluster's election state; run bootstrap restore again"))
 	}
 	cert, noCert := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAFile))
 	key, noKey := os.ReadFile(filepath.Join(dir, layout.PKI, keys.AgentCAKeyFile))
@@ -75,7 +75,7 @@ func (r restorer) CheckRestore(life election.Life) error {
 		err = unix.Statfs(filepath.Dir(layout.EtcdData), &disk)
 	}
 	if err != nil {
-		return fmt.Errorf("reading the free space of %s: %w", layout.EtcdData, err)
+		return fmt.Errorf("checking free space on %s: %w", layout.EtcdData, err)
 	}
 	return r.Check(life, int64(disk.Bfree)*disk.Bsize) // etcd runs as root, which may use the reserve
 }

@@ -213,7 +213,7 @@ func TestSettleClone(t *testing.T) {
 	}{
 		"of a used server": {newDisk(t).hardware.UUID, other, false, "the disk was cloned or moved, or spec.identity.source was changed; this server continues as a new instance"},
 		"on a board with the same UUID": {newDisk(t).hardware.UUID, device.Hardware{UUID: newDisk(t).hardware.UUID, MACs: other.MACs}, false,
-			"but different network cards (68:05:ca:b8:f1:f8, now 68:05:ca:b8:f1:aa): the disk was cloned to a board with the same UUID, or all cards were replaced; this server continues as a new instance"},
+			"but different network cards (68:05:ca:b8:f1:f8, now 68:05:ca:b8:f1:aa): the disk was cloned to a server with the same UUID, or all network cards were replaced; this server continues as a new instance"},
 		"on boards with a UUID that many share": {"03000200-0400-0500-0006-000700080009", device.Hardware{UUID: "03000200-0400-0500-0006-000700080009", MACs: other.MACs}, false, "the disk was cloned or moved"},
 		"of a member of a cluster":              {newDisk(t).hardware.UUID, other, true, ""},
 	} {
@@ -285,7 +285,7 @@ func TestBuriedStaysDown(t *testing.T) {
 		}
 	}
 	down("before the agent looked", "a server with network cards 68:05:ca:b8:f1:f8, but this server has 68:05:ca:b8:f1:aa")
-	const says = "this disk contains a node from hardware "
+	const says = "this disk contains Kubernetes data from a server with hardware ID "
 	for range 2 {
 		_, settled := clone.boot(t)
 		if !strings.HasPrefix(settled.Buried, says) || !strings.Contains(settled.Buried, layout.KubeletConf) {
@@ -333,7 +333,7 @@ func TestBuriedFirst(t *testing.T) {
 // is while one of those it ever had is there.
 func TestSettleCards(t *testing.T) {
 	const a, b, c = "02:00:00:00:00:0a", "02:00:00:00:00:0b", "02:00:00:00:00:0c"
-	const uuid, replaced = "4c4c4544-0051-3210-8057-b2c04f4d3533", "all cards were replaced"
+	const uuid, replaced = "4c4c4544-0051-3210-8057-b2c04f4d3533", "all network cards were replaced"
 	type boot struct {
 		macs []string
 		says string // "" is the same instance

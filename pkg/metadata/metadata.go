@@ -52,7 +52,7 @@ type cached struct {
 func Marshal(d device.Device) ([]byte, error) {
 	b, err := json.MarshalIndent(cached{Version: cacheVersion, Device: d}, "", "  ")
 	if err != nil {
-		return nil, fmt.Errorf("encoding the device %s: %w", d.ID, err)
+		return nil, fmt.Errorf("encoding the metadata of device %s: %w", d.ID, err)
 	}
 	return append(b, '\n'), nil
 }

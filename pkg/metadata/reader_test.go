@@ -121,7 +121,7 @@ func TestOverlay(t *testing.T) {
 	}
 	want := Finding{
 		Platform: "nocloud", From: []string{"/var/lib/cloud/seed/nocloud/meta-data"},
-		Notes: []string{"merged with spec.static[1]", "merged with spec.static[0]", "address 10.99.14.9/31 from bond0"},
+		Notes: []string{"merged with spec.static[1]", "merged with spec.static[0]", "using address 10.99.14.9/31 from interface bond0"},
 		Device: device.Device{ID: "iid-1", Hostname: "cp1", Tags: []string{"muster-role=control-plane"}, Platform: "nocloud",
 			Addresses:    []device.Address{{Prefix: netip.MustParsePrefix("10.99.14.9/31"), Gateway: netip.MustParseAddr("10.99.14.8")}},
 			BGPNeighbors: []device.Neighbor{{Family: 4, CustomerAS: 65000, PeerAS: 65530, Multihop: true, PeerIPs: []netip.Addr{netip.MustParseAddr("169.254.255.1")}}}},

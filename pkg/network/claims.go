@@ -69,11 +69,11 @@ func (c *claims) store(ps []netip.Prefix) error {
 	slices.SortFunc(ps, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
 	b, err := json.Marshal(claimsFile{Version: claimsVersion, Addresses: ps})
 	if err != nil {
-		return fmt.Errorf("save the list of managed IPv6 addresses: %w", err)
+		return fmt.Errorf("saving the list of managed IPv6 addresses: %w", err)
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(c.file), filepath.Base(c.file)+".*")
 	if err != nil {
-		return fmt.Errorf("save the list of managed IPv6 addresses: %w", err)
+		return fmt.Errorf("saving the list of managed IPv6 addresses: %w", err)
 	}
 	_, err = tmp.Write(append(b, '\n'))
 	err = errors.Join(err, tmp.Close())
@@ -81,7 +81,7 @@ func (c *claims) store(ps []netip.Prefix) error {
 		err = os.Rename(tmp.Name(), c.file)
 	}
 	if err != nil {
-		return fmt.Errorf("save the list of managed IPv6 addresses: %w", errors.Join(err, os.Remove(tmp.Name())))
+		return fmt.Errorf("saving the list of managed IPv6 addresses: %w", errors.Join(err, os.Remove(tmp.Name())))
 	}
 	return nil
 }

@@ -37,11 +37,11 @@ ManageForeignNextHops=no
 func RPFilterWarning(private netip.Addr) (string, error) {
 	index, _, err := kernelTable{}.Egress(private, private)
 	if err != nil {
-		return "", fmt.Errorf("check reverse path filtering: %w", err)
+		return "", fmt.Errorf("checking reverse path filtering: %w", err)
 	}
 	link, err := netlink.LinkByIndex(index)
 	if err != nil {
-		return "", fmt.Errorf("check reverse path filtering: interface %d of %s: %w", index, private, err)
+		return "", fmt.Errorf("checking reverse path filtering: interface %d of %s: %w", index, private, err)
 	}
 	name := link.Attrs().Name
 	all, errAll := rpFilter("all")
@@ -81,11 +81,11 @@ func rpFilter(name string) (int, error) {
 	path := filepath.Join("/proc/sys/net/ipv4/conf", name, "rp_filter")
 	b, err := os.ReadFile(path)
 	if err != nil {
-		return 0, fmt.Errorf("check reverse path filtering: %w", err)
+		return 0, fmt.Errorf("checking reverse path filtering: %w", err)
 	}
 	v, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	if err != nil {
-		return 0, fmt.Errorf("check reverse path filtering: %s contains %q, expected a number: %w", path, b, err)
+		return 0, fmt.Errorf("checking reverse path filtering: %s contains %q, expected a number: %w", path, b, err)
 	}
 	return v, nil
 }

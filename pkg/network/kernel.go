@@ -27,7 +27,7 @@ func dump[T any](what string, list func() ([]T, error)) ([]T, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", what, err)
+		return nil, fmt.Errorf("listing %s: %w", what, err)
 	}
 	return out, nil
 }
@@ -38,7 +38,7 @@ type kernelLoopback struct{}
 func (kernelLoopback) ListAddresses() ([]address, error) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
-		return nil, fmt.Errorf("find lo: %w", err)
+		return nil, fmt.Errorf("finding the loopback interface: %w", err)
 	}
 	list, err := dump("addresses on lo", func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
@@ -58,7 +58,7 @@ func (kernelLoopback) ListAddresses() ([]address, error) {
 func (kernelLoopback) AddAddress(a address) error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
-		return fmt.Errorf("find lo: %w", err)
+		return fmt.Errorf("finding the loopback interface: %w", err)
 	}
 	add := &netlink.Addr{IPNet: ipNet(a.Prefix), Label: a.Label}
 	if a.Host {
@@ -79,7 +79,7 @@ func (kernelLoopback) AddAddress(a address) error {
 func (kernelLoopback) DeleteAddress(p netip.Prefix) error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
-		return fmt.Errorf("find lo: %w", err)
+		return fmt.Errorf("finding the loopback interface: %w", err)
 	}
 	if err := netlink.AddrDel(lo, &netlink.Addr{IPNet: ipNet(p)}); err != nil && !errors.Is(err, unix.EADDRNOTAVAIL) {
 		return err

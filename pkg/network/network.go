@@ -233,7 +233,7 @@ func (r *Reconciler) add(a address) error {
 		}
 	}
 	if err := r.lo.AddAddress(a); err != nil {
-		return fmt.Errorf("add %s to lo: %w", a.Prefix, err)
+		return fmt.Errorf("adding %s to lo: %w", a.Prefix, err)
 	}
 	r.log.Info("address added to lo", "address", a.Prefix, "event", metrics.AddressAdded)
 	return nil
@@ -241,7 +241,7 @@ func (r *Reconciler) add(a address) error {
 
 func (r *Reconciler) remove(a address) error {
 	if err := r.lo.DeleteAddress(a.Prefix); err != nil {
-		return fmt.Errorf("remove %s from lo: %w", a.Prefix, err)
+		return fmt.Errorf("removing %s from lo: %w", a.Prefix, err)
 	}
 	r.log.Info("address removed from lo", "address", a.Prefix)
 	r.destroySockets(a.Prefix.Addr())
@@ -290,7 +290,7 @@ func (r *Reconciler) replaceRoute(want plan.Route) error {
 		return fmt.Errorf("route to %s: %w", want.Dst.Addr(), err)
 	}
 	if err := r.table.ReplaceRoute(route{Route: want, Protocol: RouteProtocol, Link: link, Onlink: onlink}); err != nil {
-		return fmt.Errorf("add route to %s via %s src %s: %w; check that the gateway is directly reachable: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
+		return fmt.Errorf("adding route to %s via %s src %s: %w; check that the gateway is directly reachable: ip route get %[2]s", want.Dst.Addr(), want.Via, want.Src, err)
 	}
 	r.log.Info("route added", "dst", want.Dst.Addr(), "via", want.Via, "src", want.Src, "event", metrics.RouteAdded)
 	return nil
@@ -298,7 +298,7 @@ func (r *Reconciler) replaceRoute(want plan.Route) error {
 
 func (r *Reconciler) deleteRoute(h route) error {
 	if err := r.table.DeleteRoute(h); err != nil {
-		return fmt.Errorf("remove route to %s via %s: %w", h.Dst.Addr(), h.Via, err)
+		return fmt.Errorf("removing route to %s via %s: %w", h.Dst.Addr(), h.Via, err)
 	}
 	r.log.Info("route removed", "dst", h.Dst.Addr(), "via", h.Via)
 	return nil

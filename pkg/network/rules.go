@@ -65,7 +65,7 @@ func (r *Reconciler) passRules() error {
 	if err == nil { // else one that is right could go
 		for _, h := range without(have, want) {
 			if err := r.table.DeleteRule(h); err != nil {
-				errs = append(errs, fmt.Errorf("remove the routing rule %s: %w", h, err))
+				errs = append(errs, fmt.Errorf("removing the routing rule %s: %w", h, err))
 				continue
 			}
 			r.log.Info("routing rule removed", "rule", h)
@@ -73,7 +73,7 @@ func (r *Reconciler) passRules() error {
 	}
 	for _, w := range without(want, have) {
 		if err := r.table.AddRule(w); err != nil {
-			errs = append(errs, fmt.Errorf("add the routing rule %s: %w", w, err))
+			errs = append(errs, fmt.Errorf("adding the routing rule %s: %w", w, err))
 			continue
 		}
 		r.log.Info("routing rule added", "rule", w)

@@ -116,7 +116,7 @@ func watchKernel(ctx context.Context, changed func()) error {
 		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE,
 		unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE)
 	if err != nil {
-		return fmt.Errorf("subscribe to netlink events: %w", err)
+		return fmt.Errorf("subscribing to netlink events: %w", err)
 	}
 	defer context.AfterFunc(ctx, s.Close)()
 	defer s.Close()
@@ -130,7 +130,7 @@ func watchKernel(ctx context.Context, changed func()) error {
 			if errors.Is(err, unix.ENOBUFS) {
 				return errors.New("netlink events overflowed the socket buffer")
 			}
-			return fmt.Errorf("receive netlink events: %w", err)
+			return fmt.Errorf("receiving netlink events: %w", err)
 		}
 		if from.Pid != nl.PidKernel {
 			continue // another process may send to our socket

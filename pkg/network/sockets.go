@@ -46,7 +46,7 @@ func (kernelLoopback) DestroySockets(a netip.Addr) (int, error) {
 			case errors.Is(err, unix.ENOENT):
 				// It ended by itself since the listing.
 			default:
-				errs = append(errs, fmt.Errorf("destroy connection %s:%d to %s:%d: %w", src.Unmap(), s.ID.SourcePort, s.ID.Destination, s.ID.DestinationPort, err))
+				errs = append(errs, fmt.Errorf("closing the connection from %s:%d to %s:%d: %w", src.Unmap(), s.ID.SourcePort, s.ID.Destination, s.ID.DestinationPort, err))
 			}
 		}
 	}

@@ -105,7 +105,7 @@ func DecideLease(s LeaseView) LeaseDecision {
 	case s.Answers:
 		return LeaseDecision{LeaseKeep, l, ""}
 	case l.Generation == s.Own.Generation && l.Mine(s.Inst) && s.Silent < LeasePatience:
-		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("this server must create directory generation %d", l.Generation)}
+		return LeaseDecision{LeaseFollow, l, fmt.Sprintf("this server must rebuild the directory as generation %d", l.Generation)}
 	}
 	return s.silent(max(l.Generation, s.Own.Generation))
 }
@@ -117,9 +117,9 @@ func (s LeaseView) silent(last uint64) LeaseDecision {
 	since := s.Silent.Round(time.Second)
 	switch {
 	case s.Elsewhere != "":
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory is not responding; joining the directory on %s (see journalctl -u muster-directory)", s.Elsewhere)}
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is not responding on this server; joining the directory on %s (see journalctl -u muster-directory)", s.Elsewhere)}
 	case s.Silent < leaseStale:
-		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("this server's directory is not responding, but it may be running on another control plane: "+
+		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is not responding on this server, but may be running on another control plane: "+
 			"the directory is considered lost once the Lease kube-system/muster-directory has not been renewed for %s", leaseStale)}
 	case s.Silent < LeasePatience:
 		return LeaseDecision{LeaseWait, s.Lease, fmt.Sprintf("the directory is lost: it has not responded on any control plane for %s; after %s, "+

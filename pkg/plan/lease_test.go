@@ -39,7 +39,7 @@ func TestDecideLease(t *testing.T) {
 		{"a higher one", LeaseView{Own: own(1), Answers: true, Found: true, Lease: lease(2, other, 0)}, LeaseFollow, lease(2, other, 0), "discarding this server's copy (generation 1)"},
 		{"a higher one, long lost", LeaseView{Own: own(1), Found: true, Lease: lease(2, other, 3), Silent: time.Hour}, LeaseFollow, lease(2, other, 3), "discarding"},
 		{"a higher one, won here before a reboot", LeaseView{Own: own(1), Found: true, Lease: lease(2, me, 0)}, LeaseFollow, lease(2, me, 0), "discarding"},
-		{"to be made here", LeaseView{Own: own(2), Found: true, Lease: lease(2, me, 0)}, LeaseFollow, lease(2, me, 0), "this server must create directory generation 2"},
+		{"to be made here", LeaseView{Own: own(2), Found: true, Lease: lease(2, me, 0)}, LeaseFollow, lease(2, me, 0), "this server must rebuild the directory as generation 2"},
 		{"made nowhere for long, won here", LeaseView{Own: own(2), Found: true, Lease: lease(2, me, 0), Silent: LeasePatience}, LeaseTake,
 			Lease{CAHash: leaseCA, Epoch: 2, Generation: 3, Holder: me, Version: "7"}, "generation 3"},
 		{"made nowhere for long, won elsewhere", LeaseView{Own: own(2), Found: true, Lease: lease(2, other, 0), Silent: LeasePatience}, LeaseTake,

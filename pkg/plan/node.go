@@ -72,14 +72,14 @@ func nodeAddresses(k cluster.Kubernetes, d device.Device) (first, second netip.A
 		return first, second, fmt.Errorf("device %s has no private address: muster uses only the private network; assign a private address at the provider", d.ID)
 	default:
 		return first, second, fmt.Errorf("device %s has no private IPv%d address, only %s, but spec.kubernetes.serviceSubnets starts with %s: "+
-			"assign such an address at the provider, or list the servers' address family first in podSubnets and serviceSubnets", d.ID, families[0], other.Prefix, rangesOf(k))
+			"assign a private address of that family at the provider, or list the servers' address family first in podSubnets and serviceSubnets", d.ID, families[0], other.Prefix, rangesOf(k))
 	}
 	first = private.Prefix.Addr()
 	for _, f := range families[1:] {
 		a, ok := d.Any(f)
 		if !ok {
 			return first, second, fmt.Errorf("device %s has no IPv%d address, but spec.kubernetes.serviceSubnets contains %s: "+
-				"assign such an address at the provider, or remove the ranges of that family from podSubnets and serviceSubnets", d.ID, f, rangesOf(k))
+				"assign an address of that family at the provider, or remove the ranges of that family from podSubnets and serviceSubnets", d.ID, f, rangesOf(k))
 		}
 		second = a.Prefix.Addr()
 	}

@@ -31,7 +31,7 @@ func PinnedCA(caPEM []byte, pinned string) error {
 		return err
 	}
 	if got != pinned {
-		return fmt.Errorf("the received CA has hash %s, but the decree pins %s: a different cluster "+
+		return fmt.Errorf("the received CA has hash %s, expected %s: a different cluster "+
 			"responded; check which server has the control plane's address", got, pinned)
 	}
 	return nil

@@ -58,7 +58,7 @@ func TestPinnedCA(t *testing.T) {
 		t.Errorf("the pinned CA: %v", err)
 	}
 	err = PinnedCA(testCA(t, 2), pin)
-	if err == nil || !strings.Contains(err.Error(), "the decree pins "+pin+": a different cluster responded") {
+	if err == nil || !strings.Contains(err.Error(), ", expected "+pin+": a different cluster responded") {
 		t.Errorf("another CA: %v", err)
 	}
 	if err := PinnedCA(ca, ""); err == nil {

@@ -145,7 +145,7 @@ func (a *attempt) confirmDead(yes bool) error {
 	for _, m := range a.silent() {
 		a.say("Power off %s (%s).", m.Name, m.Address)
 	}
-	a.say("If they are still running behind a network partition, they will form a second cluster with the same addresses and volumes, and any writes to that cluster will be lost.")
+	a.say("If these servers are still running behind a network partition, they will form a second cluster with the same addresses and volumes, and any writes to that cluster will be lost.")
 	for _, h := range a.answers {
 		if slices.Contains(named, h.Name) && !slices.Contains(dead, h.Name) {
 			return fmt.Errorf("--confirm-dead lists %s, which is still responding: check which servers you powered off; expected %s", h.Name, names)

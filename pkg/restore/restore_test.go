@@ -159,7 +159,7 @@ func TestOrder(t *testing.T) {
 		{"--confirm-dead lists w1, which is still responding", dead("cp2", "cp3", "w1"), nil, 0},
 		{"not found as a local file", agent.RestoreOrder{From: "yesterday"}, nil, 0},
 		{"etcd has a leader (reported by w2,", usual, func(s servers) { s["w2"].view.Leader = "the endpoint" }, 0},
-		{"cp3 is not responding, but is still reachable from w1", usual, func(s servers) { s["w1"].view.Seen = []string{idOf("cp3")} }, 0},
+		{"cp3 is not responding, but the server is still reachable from w1", usual, func(s servers) { s["w1"].view.Seen = []string{idOf("cp3")} }, 0},
 		{"cp2 may have newer data", dead("cp3"), func(s servers) { s["cp2"].off, s["cp2"].view.Etcd.Revision = false, 901 }, 0},
 		{"--confirm-dead by-hand,cp2,cp3", usual, func(s servers) { s["cp1"].view.Etcd.Voters = []member.EtcdVoter{{Name: "by-hand"}} }, 0},
 		{"2 of 5 founding servers are reachable", usual, noMajority, 0},

@@ -99,7 +99,7 @@ func (s *survey) list(now time.Time) []string {
 		told = append(told, fmt.Sprintf("  %s, on %s: revision %d, %s", one.Name(), strings.Join(one.names, ", "), one.Revision, elapsed(now, one.Time, "old")))
 	}
 	if len(all) > most {
-		told = append(told, fmt.Sprintf("  %d older (see bootstrap snapshot --list)", len(all)-most))
+		told = append(told, fmt.Sprintf("  and %d more (see bootstrap snapshot --list)", len(all)-most))
 	}
 	if len(told) == 1 {
 		told = append(told, "  none found on the reachable servers")
@@ -127,7 +127,7 @@ func (v *Voter) loss(ctx context.Context, from member.Snapshot) []string {
 	if n, err := v.Server.Changed(ctx, from.Revision); err == nil {
 		text += fmt.Sprintf("; %d objects have been created or modified since then, excluding events and leases", n)
 	}
-	told := []string{text + ". Newer pods will be terminated and deleted pods will start again; volumes are not changed."}
+	told := []string{text + ". Pods created since then will be terminated, and pods deleted since then will start again; volumes are not changed."}
 	if is := v.Spec.Kubernetes.Version; from.Kubernetes != is {
 		told = append(told, fmt.Sprintf("WARNING: the snapshot was taken on Kubernetes %s, but this server's cluster file specifies %s. A restore does not downgrade nodes.", from.Kubernetes, is))
 	}

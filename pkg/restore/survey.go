@@ -135,7 +135,7 @@ func (s *survey) alive(named bool) error {
 	for _, m := range s.silent() {
 		for _, h := range s.answers {
 			if slices.Contains(h.Seen, m.Inst) || h.Inst == s.self.Inst && slices.ContainsFunc(s.inSight, func(p agent.Peer) bool { return p.Inst == m.Inst }) {
-				return fmt.Errorf("%s is not responding, but is still reachable from %s: power off %[1]s or repair its agent, then try again in 30 seconds", m.Name, h.Name)
+				return fmt.Errorf("the agent on %s is not responding, but the server is still reachable from %s: power off %[1]s or repair its agent, then try again in 30 seconds", m.Name, h.Name)
 			}
 		}
 	}

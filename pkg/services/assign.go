@@ -287,7 +287,7 @@ func (l *look) foreign(s *Service, a netip.Addr) string {
 	if s.Writer != "" {
 		by = fmt.Sprintf(" and was set by %.80q", s.Writer)
 	}
-	return fmt.Sprintf("%s is not in any pool (%s)%s: muster will not announce or replace it; add its range to network.loadBalancer.pools, or request another address with %s or %s", a, l.names(), by, AnnotationAddress, AnnotationPool)
+	return fmt.Sprintf("%s is not in any pool (%s)%s: muster will not announce or replace it; add a range that contains it to network.loadBalancer.pools, or request another address with %s or %s", a, l.names(), by, AnnotationAddress, AnnotationPool)
 }
 
 // give plans the claims and the status of a Service.

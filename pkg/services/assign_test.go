@@ -143,7 +143,7 @@ func TestNext(t *testing.T) {
 			"a claims 10.0.0.1 [a] gets [10.0.0.1]",
 		}},
 		{"an address of no pool", nil, []Service{service("a", 3, both(has("192.0.2.1"), func(s *Service) { s.Writer = "controller" }))}, []string{
-			`a OtherController: 192.0.2.1 is not in any pool (public, manual, retired) and was set by "controller": muster will not announce or replace it; add its range to network.loadBalancer.pools, or request another address with muster.dev/address or muster.dev/pool`,
+			`a OtherController: 192.0.2.1 is not in any pool (public, manual, retired) and was set by "controller": muster will not announce or replace it; add a range that contains it to network.loadBalancer.pools, or request another address with muster.dev/address or muster.dev/pool`,
 		}},
 
 		{"both families", nil, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a claims 10.0.0.0 [a] claims 2001:db8::1 [a] gets [10.0.0.0 2001:db8::1]"}},

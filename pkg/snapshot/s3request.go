@@ -200,7 +200,7 @@ func (e *s3Error) temporary() bool {
 }
 
 var s3Remedies = map[string]string{
-	"AccessDenied":              "grant the access key s3:PutObject on the bucket",
+	"AccessDenied":              "grant s3:PutObject on the bucket to the access key",
 	"InvalidAccessKeyId":        "check accessKeyID",
 	"SignatureDoesNotMatch":     "check secretAccessKey",
 	"NoSuchBucket":              "create the bucket, or check " + s3Key,

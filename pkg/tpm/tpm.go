@@ -66,7 +66,7 @@ func Ask(path string, r Request) (reply Reply, err error) {
 	defer tpm.Close()
 	ek, public, err := tpm2.CreatePrimary(tpm, tpm2.HandleEndorsement, tpm2.PCRSelection{}, "", "", endorsementKey)
 	if err != nil {
-		return reply, fmt.Errorf("reading the endorsement key of %s: %w; it must be a TPM 2.0 whose endorsement hierarchy is enabled and has no password", path, err)
+		return reply, fmt.Errorf("reading the endorsement key of %s: %w; the device must be a TPM 2.0 whose endorsement hierarchy is enabled and has no password", path, err)
 	}
 	defer tpm2.FlushContext(tpm, ek) //nolint:errcheck // the kernel does it, too
 	other, _, _, _, _, name, err := tpm2.CreatePrimaryEx(tpm, tpm2.HandleEndorsement, tpm2.PCRSelection{}, "", "", object)

@@ -62,7 +62,7 @@ func Read(path string) (*Order, error) {
 		err = fmt.Errorf("found version %d, but this agent supports version %d", o.Version, orderVersion)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the agent upgrade state in %s: %w; remove the file, and compare sha256sum $(command -v bootstrap) with /etc/muster/fetch.env", path, err)
+		return nil, fmt.Errorf("reading the agent upgrade state in %s: %w; remove the file, and compare the output of sha256sum $(command -v bootstrap) with the hash in /etc/muster/fetch.env", path, err)
 	}
 	return &o, nil
 }

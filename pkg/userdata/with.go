@@ -112,7 +112,7 @@ func (m merger) parse(f CloudConfigFile) (*yaml.Node, error) {
 	case root.Kind != yaml.MappingNode:
 		return nil, m.errorf(root, "a cloud-config must be a mapping, with keys such as packages or runcmd")
 	case lookup(root, "<<") != nil:
-		return nil, m.errorf(lookup(root, "<<"), "a merge key (<<) is not supported at the top level; write out its keys")
+		return nil, m.errorf(lookup(root, "<<"), "a merge key (<<) is not supported at the top level; specify the merged keys explicitly")
 	}
 	return root, nil
 }
@@ -140,7 +140,7 @@ func (m merger) normalise(n *yaml.Node, file string) (*yaml.Node, error) {
 			return nil, err
 		}
 		if n.Kind == yaml.MappingNode && i%2 == 0 && lookup(out, child.Value) != nil {
-			return nil, m.errorf(child, "duplicate key %q; combine the two", child.Value)
+			return nil, m.errorf(child, "duplicate key %q; merge the two entries", child.Value)
 		}
 		out.Content = append(out.Content, child)
 	}
@@ -187,7 +187,7 @@ func (m merger) checkFiles(list *yaml.Node, own []File) error {
 	for _, entry := range list.Content {
 		var f writeFile
 		if entry.Decode(&f) != nil || f.Path == "" {
-			return m.errorf(entry, "each element of write_files must be a mapping with a path, and text as its content")
+			return m.errorf(entry, "each element of write_files must be a mapping with a path, and its content must be a string")
 		}
 		at := path.Clean("/" + f.Path)
 		for _, o := range own {
@@ -209,5 +209,5 @@ func (m merger) checkUsers(root *yaml.Node, keys []string) error {
 	if slices.ContainsFunc(users.Content, func(n *yaml.Node) bool { return n.Value == "default" }) {
 		return nil
 	}
-	return m.errorf(users, `users omits the default user, so the keys in spec.ssh.authorizedKeys could not log in; add "- default" to the list`)
+	return m.errorf(users, `the users list omits the default user, so you would be unable to log in with spec.ssh.authorizedKeys; add "- default" to the list`)
 }

@@ -186,7 +186,7 @@ func (h *heldGO) testOrderIsWeighed(t *testing.T) {
 		want      string
 	}{
 		{h.servers[len(h.servers)-1], "0", h.hw, "not eligible or not ready to become a control plane"},
-		{h.next, "0", otherHW, "does not hold GO for epoch 0: it is held by " + h.old.Name},
+		{h.next, "0", otherHW, "does not hold GO for epoch 0: GO is held by " + h.old.Name},
 		{h.next, "1", h.hw, "epoch 1 is not the current epoch"},
 	} {
 		if wrong.want == "not eligible or not ready to become a control plane" && h.workers == 0 {

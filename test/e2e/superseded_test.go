@@ -68,7 +68,7 @@ func (h *heldGO) testOldAlone(t *testing.T) {
 		t.Errorf("its problem is %q", st.Problem)
 	}
 	const unconfirmed = "has not been confirmed by enough servers since boot"
-	h.staysDown("this server holds GO for epoch 0, which is not sealed and "+unconfirmed, "GO for epoch 0 "+unconfirmed)
+	h.staysDown("this server won the GO vote in epoch 0, but the cluster is not sealed and the vote "+unconfirmed, "the GO vote for epoch 0 "+unconfirmed)
 }
 
 // heldBack starts a unit of the old server by hand, which a condition skips.

@@ -22,7 +22,7 @@ func TestSurplus(t *testing.T) {
 		r := begin(t, 3, 1, "cp1", "w1", "w2", "w3")
 		r.must(r.by["cp1"].Fill(r.ctx, unfit))
 		r.on()
-		r.said("cp1", "4 servers share this user-data, which expects 3")
+		r.said("cp1", "4 servers share this user-data, but spec.servers.expect is 3")
 		r.must(r.by["cp1"].Empty())
 		r.surplus("cp1", "w1", "w2", "w3")
 	})
@@ -45,7 +45,7 @@ func TestSurplus(t *testing.T) {
 		r.must(r.by["cp1"].Fill(r.ctx, unfit))
 		r.on()
 		for _, name := range r.plan.Names {
-			r.said(name, "4 servers share this user-data, which expects 2", "voting is suspended with more than 3 servers")
+			r.said(name, "4 servers share this user-data, but spec.servers.expect is 2", "voting is suspended with more than 3 servers")
 		}
 		r.must(r.by["cp1"].Empty())
 		r.calm(5 * time.Second)
@@ -66,7 +66,7 @@ func TestOneTwice(t *testing.T) {
 		}
 		r.on()
 		for _, name := range r.plan.Names {
-			r.said(name, "2 servers share this user-data, which expects 1", "cp1", "cp2")
+			r.said(name, "2 servers share this user-data, but spec.servers.expect is 1", "cp1", "cp2")
 		}
 		for _, s := range r.those() {
 			r.must(s.Empty())

@@ -70,6 +70,6 @@ const (
 
 // Errors of calls and transfers that the group tells apart.
 var (
-	ErrUnsupported = errors.New("the server's agent does not share artifacts")
+	ErrUnsupported = errors.New("the server's agent does not support artifact sharing")
 	ErrBusy        = errors.New("the server has no free transfer slot")
 )

@@ -152,7 +152,7 @@ func (p *parser) addresses(r row) []cluster.StaticAddress {
 		p.failf(r, p.mainAddress(), "the address is missing; enter the server's private address, such as 10.20.0.11/24")
 		return nil
 	case len(private) == 0:
-		p.failf(r, p.mainAddress(), `%s is a public address, but cluster traffic requires a private one; add it to this cell or, if this is your internal network, list it in a column named "private address"`, public[0].Address.Addr())
+		p.failf(r, p.mainAddress(), `%s is a public address, but cluster traffic requires a private one; add a private address to this cell or, if this address is on your internal network, move it to a column named "private address"`, public[0].Address.Addr())
 		return nil
 	}
 	all := slices.Concat(private, public)

@@ -44,7 +44,7 @@ func Write(w io.Writer, label string, files map[string][]byte) error {
 	end := firstFile
 	for _, name := range names {
 		if !validName.MatchString(name) || int64(len(files[name])) > math.MaxUint32 {
-			return fmt.Errorf("an ISO image cannot hold the file %q of %d bytes", name, len(files[name]))
+			return fmt.Errorf("cannot add file %q (%d bytes) to the ISO image", name, len(files[name]))
 		}
 		extents[name] = extent{end, len(files[name])}
 		end += (len(files[name]) + sector - 1) / sector
@@ -53,7 +53,7 @@ func Write(w io.Writer, label string, files map[string][]byte) error {
 	for _, t := range []tree{primary, joliet} {
 		directory := t.directory(extents)
 		if len(directory) > sector {
-			return fmt.Errorf("an ISO image cannot hold %d files", len(files))
+			return fmt.Errorf("too many files for the ISO image: %d", len(files))
 		}
 		copy(head[t.root().start*sector:], directory)
 		t.describe(head, label, end+padding)

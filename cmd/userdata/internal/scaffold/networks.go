@@ -45,7 +45,7 @@ func (s *site) chooseRanges() error {
 	s.Pods = freeRange(24-nodeBits, taken)
 	s.Services = freeRange(28-nodeBits, append(taken, s.Pods))
 	if !s.Pods.IsValid() || !s.Services.IsValid() {
-		return errors.New("the servers' networks leave no private range for pods and Services; check the prefix lengths in the inventory")
+		return errors.New("cannot find private ranges for pods and Services that do not overlap the servers' networks; check the prefix lengths in the inventory")
 	}
 	return nil
 }

@@ -127,10 +127,10 @@ func (s *site) count() error {
 	case len(unmarked) > 0:
 		s.Eligible, eligible, wanted = unmarked, len(unmarked), min(len(unmarked), 3)
 	case s.Inventory != nil:
-		return errors.New("every server in the inventory is a worker; give 1 or 3 of them the role control-plane")
+		return errors.New("every server in the inventory is a worker; assign the control-plane role to 1 or 3 servers")
 	}
 	if s.ControlPlanes > eligible && s.Inventory != nil {
-		return fmt.Errorf("--control-planes is %d, but the roles in the inventory allow only %d; change the roles, or omit --control-planes", s.ControlPlanes, eligible)
+		return fmt.Errorf("--control-planes is %d, but the number of eligible servers in the inventory is %d; change the roles, or omit --control-planes", s.ControlPlanes, eligible)
 	}
 	if s.ControlPlanes == 0 {
 		s.ControlPlanes = wanted - (wanted+1)%2

@@ -113,7 +113,7 @@ func (s *Server) handle(ctx context.Context, to http.ResponseWriter, r *http.Req
 		w.Header().Set("Allow", "GET, HEAD")
 		http.Error(w, "method not allowed", http.StatusMethodNotAllowed)
 	case strings.Contains(r.Header.Get("Via"), via):
-		http.Error(w, "this mirror is the userdata serve that sent the request", http.StatusLoopDetected)
+		http.Error(w, "request loop detected: the mirror URL points to this userdata serve process", http.StatusLoopDetected)
 	case isFile:
 		w.entry.Path, w.entry.File = r.URL.Path, f.Name
 		if err := s.sendFile(ctx, w, r, f); err != nil {

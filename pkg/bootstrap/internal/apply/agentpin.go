@@ -21,7 +21,7 @@ func unobtainableAgent(was, is cluster.AgentSource, servers func() []member.Stat
 		return ""
 	}
 	return fmt.Sprintf("the pinned agent has no URL, so %s cannot upgrade to it: set spec.agent.urls, or add the address of `userdata serve` to spec.artifacts.mirrors, "+
-		"and run `userdata lock`; to keep the current agent, apply the file with spec.agent: {from: image}", name)
+		"and run `userdata lock`; to keep the current agent, apply the cluster file with spec.agent: {from: image}", name)
 }
 
 // agentUpgradeSteps returns what the operator must do so that servers can download a new agent.

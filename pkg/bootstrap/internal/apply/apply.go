@@ -135,7 +135,7 @@ func revise(revision uint64, was, is cluster.Cluster) Revision {
 				n++
 			}
 		}
-		r.Refused = fmt.Sprintf("%d of %d changes cannot be made in a running cluster; revert them and apply the rest", n, len(r.Changes))
+		r.Refused = fmt.Sprintf("%d of %d changes cannot be made in a running cluster; revert those changes and apply the file again", n, len(r.Changes))
 	default:
 		r.Is++
 	}

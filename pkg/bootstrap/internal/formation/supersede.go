@@ -26,7 +26,7 @@ type FenceServer struct {
 // Fence delivers a message to the fence and returns the replies for the caller.
 func (s *FenceServer) Fence(ctx context.Context, from agent.Caller, message []byte) ([][]byte, error) {
 	if !s.Connected.Load() {
-		return nil, fmt.Errorf("this server's fence is still starting: %w", agent.ErrNotReady)
+		return nil, fmt.Errorf("this server is not ready to vote yet: %w", agent.ErrNotReady)
 	}
 	m, err := election.DecodeMessage(message)
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *FenceServer) joinedNodes(ctx context.Context) []string {
 
 func (s *FenceServer) runCommand(ctx context.Context, e election.Event, yes bool) ([]string, error) {
 	if !s.Connected.Load() {
-		return nil, fmt.Errorf("this server's fence is still starting: %w", agent.ErrNotReady)
+		return nil, fmt.Errorf("this server is not ready to vote yet: %w", agent.ErrNotReady)
 	}
 	outcome, refused, err := s.Session.Fence.Order(ctx, e, yes)
 	switch {

@@ -140,7 +140,7 @@ func (p *Policy) admit(ctx context.Context, k door.Knock, age time.Duration) (do
 	if p.requests.record(request, c.Now) {
 		p.Log.Info("join request is waiting for approval", "name", request.Name, "hw", request.HW, "address", request.Address, "fingerprint", request.Fingerprint, "why", request.Why, "event", metrics.JoinRequested)
 	}
-	return verdict, fmt.Errorf("%w: %s; to admit it, run bootstrap approve %s on a control plane", agent.ErrUnapproved, request.Why, request.Fingerprint)
+	return verdict, fmt.Errorf("%w: %s; to admit the server, run bootstrap approve %s on a control plane", agent.ErrUnapproved, request.Why, request.Fingerprint)
 }
 
 // Enrol applies the join policy to a certificate request. If it returns a challenge, the caller must

@@ -70,7 +70,7 @@ func (s *RoleServer) deferClaim(c member.Claim, rows []member.Member) error {
 		s.Log.Info("timed out waiting for servers behind other switches; assigning the control plane role anyway", "to", c.Name)
 		return nil
 	}
-	return fmt.Errorf("%s is eligible as a control plane, but servers behind other switches have priority, so that one switch failure cannot take down all control planes; it will get a role within %s: %w",
+	return fmt.Errorf("%s is eligible as a control plane, but servers behind other switches have priority, so that one switch failure cannot take down all control planes; the server will be assigned a role within %s: %w",
 		c.Name, left.Round(time.Second), agent.ErrNotReady)
 }
 

@@ -113,7 +113,7 @@ func TestDeferredClaimTimesOut(t *testing.T) {
 	if err := claim("1"); err != nil {
 		t.Errorf("a server with a row: %v", err)
 	}
-	if err := claim("2"); !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "cp2 is eligible as a control plane, but servers behind other switches have priority, so that one switch failure cannot take down all control planes; it will get a role within 20s") {
+	if err := claim("2"); !errors.Is(err, agent.ErrNotReady) || !strings.Contains(err.Error(), "cp2 is eligible as a control plane, but servers behind other switches have priority, so that one switch failure cannot take down all control planes; the server will be assigned a role within 20s") {
 		t.Errorf("behind the same switch: %v", err)
 	}
 	now = now.Add(spreadTimeout - time.Second)

@@ -101,7 +101,7 @@ func (s *JoinServer) DropLearners(ctx context.Context, turn member.Member) error
 		return fmt.Errorf("cannot list etcd members: %w: %w", err, agent.ErrNotReady)
 	}
 	for _, x := range staleLearners(members, turn.Name, turn.Address) {
-		s.Log.Warn("removing a stale etcd learner: its server lost the join turn", "name", x.Name, "address", x.Address, "turn", turn.Name)
+		s.Log.Warn("removing a stale etcd learner: the joining server no longer holds the join turn", "name", x.Name, "address", x.Address, "turn", turn.Name)
 		if err := k.RemoveEtcdMember(ctx, x.ID); err != nil {
 			return fmt.Errorf("cannot remove the stale etcd learner %s (%s), whose server no longer holds the join turn: %w: %w", x.Name, x.Address, err, agent.ErrNotReady)
 		}

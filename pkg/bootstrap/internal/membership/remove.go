@@ -113,7 +113,7 @@ func (d departure) describeVoters() []string {
 		}
 	}
 	if d.removal.Node != "" {
-		lines = append(lines, fmt.Sprintf("Its directory replica (%s) will be removed.", d.removal.Node))
+		lines = append(lines, fmt.Sprintf("The server's directory replica (%s) will be removed.", d.removal.Node))
 		if strings.Contains(d.removal.Node, "voter") && d.removal.Voters < 3 {
 			lines = append(lines, fmt.Sprintf("DANGER: the number of directory voters will drop to %d.", d.removal.Voters))
 		}
@@ -191,7 +191,7 @@ func describeLeave(d departure, pods []plan.Pod) []string {
 	lines := []string{fmt.Sprintf("%s, a %s, will leave the cluster.", d.identity(), d.removal.Role)}
 	lines = append(lines, drain.DescribeDrain(d.removal.Member.Name, pods)...)
 	if d.removal.Role == member.ControlPlane {
-		lines = append(lines, "Its Elastic IPs will be withdrawn and removed from lo.")
+		lines = append(lines, "The server's Elastic IPs will be withdrawn and removed from the loopback interface.")
 	}
 	lines = append(lines, d.describeVoters()...)
 	lines = append(lines, "kubeadm reset will stop all remaining containers on this server.",

@@ -22,7 +22,7 @@ func (rm *Remover) Replace(ctx context.Context, yes bool, name string) ([]string
 	m := d.removal.Member
 	for _, p := range rm.Fabric.Gossip.Peers() {
 		if m.Inst != "" && p.Inst == m.Inst {
-			return nil, fmt.Errorf("%w: %s (%s, instance %s) is still reachable: power it off first, and wait until it stops responding in bootstrap status", agent.ErrRefused, m.Name, m.Address, m.Inst)
+			return nil, fmt.Errorf("%w: %s (%s, instance %s) is still reachable: power it off first, and wait until bootstrap status shows it as unreachable", agent.ErrRefused, m.Name, m.Address, m.Inst)
 		}
 	}
 	if d.etcd.Healthy { // a network partition may affect only gossip
@@ -106,7 +106,7 @@ func DescribeRemoval(plan member.Removal) []string {
 		lines = append(lines, fmt.Sprintf("%s, a %s, will be removed from the directory, and its certificate revoked. All running control planes will reject it within 5 seconds.", who, plan.Role))
 	}
 	if plan.Node != "" {
-		lines = append(lines, fmt.Sprintf("Its directory replica (%s) will be removed.", plan.Node))
+		lines = append(lines, fmt.Sprintf("The server's directory replica (%s) will be removed.", plan.Node))
 	}
 	lines = append(lines, fmt.Sprintf("Kubernetes will not be changed. To remove the Node, run: kubectl drain %s --ignore-daemonsets --delete-emptydir-data; kubectl delete node %s", m.Name, m.Name))
 	if m.HW == member.UnknownHW {

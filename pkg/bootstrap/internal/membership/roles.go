@@ -37,7 +37,7 @@ func (s *RoleServer) Enrol(ctx context.Context, from agent.Caller, request agent
 	}
 	d := s.Fence.Decree()
 	if d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
-		return agent.Enrolment{}, fmt.Errorf("GO has not been decided yet: %w", agent.ErrNotReady)
+		return agent.Enrolment{}, fmt.Errorf("the GO vote has not been decided yet: %w", agent.ErrNotReady)
 	}
 	key, err := s.Fabric.Trust.KeyOf(request.CSR)
 	if err != nil {

@@ -156,12 +156,12 @@ func ResizeOutcome(rows []member.Member, k int, ca string) []string {
 	var names []string
 	for _, p := range SurplusControlPlanes(rows, k) {
 		if p.Phase != member.Ready {
-			names = append(names, p.Name+" (not ready: if it is powered off, remove it with `bootstrap replace "+p.Name+"` so that the others can proceed)")
+			names = append(names, p.Name+" (not ready: if it is powered off, remove it with `bootstrap replace "+p.Name+"` so that the scale-down can proceed)")
 		} else {
 			names = append(names, p.Name)
 		}
 	}
-	return []string{fmt.Sprintf("%d control planes exist, but the spec requires %d. The following will leave automatically, one at a time: %s. Each is drained and permanently removed, as with `bootstrap leave`, once etcd can keep quorum without it. Run bootstrap status to see the progress.",
+	return []string{fmt.Sprintf("%d control planes exist, but the spec requires %d. The following control planes will leave automatically, one at a time: %s. Each is drained and permanently removed, as with `bootstrap leave`, once etcd can keep quorum without it. Run bootstrap status to see the progress.",
 		have, k, strings.Join(names, ", ")),
 		"DANGER: all CA keys remain on a removed server's disk until you run bootstrap reset on that server."}
 }

@@ -23,7 +23,7 @@ func TestResize(t *testing.T) {
 		{"unchanged", three, 3, ""},
 		{"one more", three[1:], 3, "2 of 3 control planes exist: boot 1 server with user-data from `userdata render --join --ca sha256:aa`"},
 		{"two more", three[:1], 3, "1 of 3 control planes exist: boot 2 servers with"},
-		{"the last by name goes first", three, 1, "3 control planes exist, but the spec requires 1. The following will leave automatically, one at a time: cp3, cp2. Each"},
+		{"the last by name goes first", three, 1, "3 control planes exist, but the spec requires 1. The following control planes will leave automatically, one at a time: cp3, cp2. Each"},
 		{"a server that is not ready goes first", off, 3, "one at a time: cp0 (not ready: if it is powered off, remove it with `bootstrap replace cp0`"},
 	} {
 		got := strings.Join(ResizeOutcome(test.rows, test.k, "sha256:aa"), "\n")

@@ -148,7 +148,7 @@ func (u *AgentUpgrader) awaitUpgrade(ctx context.Context, last seam.Exchange) (t
 		return agentBusyInterval, nil
 	}
 	if err := u.program.GoOn(ctx); err != nil {
-		err = fmt.Errorf("the upgrade to bootstrap %s is stuck and is blocking all other servers: %w", session.ShortHash(last.To), err)
+		err = fmt.Errorf("the upgrade to bootstrap %s is stuck and is blocking the upgrade of all other servers: %w", session.ShortHash(last.To), err)
 		u.stuckReason = err.Error()
 		return agentRetryDelay, err
 	}

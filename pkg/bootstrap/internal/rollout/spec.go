@@ -153,7 +153,7 @@ func RevisionConflict(running, newest member.Spec, behind bool) string {
 	case running.Revision > newest.Revision && behind:
 		return fmt.Sprintf("this server is on spec revision %d, but the cluster is on revision %d: the directory was lost, and no control plane has this server's revision; %s, with --revision %d", running.Revision, newest.Revision, remedy, newest.Revision)
 	case running.Revision == newest.Revision && newest.Text != "" && !sameSpec(newest, running):
-		return fmt.Sprintf("spec revision %d on this server differs from the cluster's revision (sha256 %s, cluster %s): the directory was lost and rebuilt between two runs of bootstrap apply; %s. If the cluster's spec is correct, run rm /var/lib/muster/spec.json and systemctl restart muster on this server",
+		return fmt.Sprintf("spec revision %d on this server differs from the cluster's revision (sha256 %s on this server, %s in the cluster): the directory was lost and rebuilt between two runs of bootstrap apply; %s. If the cluster's spec is correct, run rm /var/lib/muster/spec.json and systemctl restart muster on this server",
 			running.Revision, session.ShortHash(running.Sum()), session.ShortHash(newest.Sum()), remedy)
 	}
 	return ""

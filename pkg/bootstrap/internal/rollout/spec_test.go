@@ -20,7 +20,7 @@ func TestRevisionConflict(t *testing.T) {
 		{"newer revision", spec(3, "a"), spec(4, "b"), false, ""},
 		{"local cluster file", spec(0, ""), spec(0, "a"), false, ""},
 		{"same number, different text", spec(3, "a"), spec(3, "b"), false,
-			"spec revision 3 on this server differs from the cluster's revision (sha256 ca978112ca1b, cluster 3e23e8160039): the directory was lost"},
+			"spec revision 3 on this server differs from the cluster's revision (sha256 ca978112ca1b on this server, 3e23e8160039 in the cluster): the directory was lost"},
 		{"still propagating", spec(4, "b"), spec(3, "a"), false, ""},
 		{"unknown to the cluster", spec(4, "b"), spec(3, "a"), true, "this server is on spec revision 4, but the cluster is on revision 3: the directory was lost"},
 	} {

@@ -196,7 +196,7 @@ func (f *Fence) Order(ctx context.Context, e election.Event, yes bool) (preview 
 		}
 	}
 	if cmd.taken.CompareAndSwap(false, true) {
-		return preview, nil, errors.New("timed out waiting for this server's fence to process the command; nothing was changed (see bootstrap status)")
+		return preview, nil, errors.New("timed out waiting for the agent to process the command; nothing was changed (see bootstrap status)")
 	}
 	return preview, nil, errors.New("the command was accepted, but will not take effect until the fence state is written to disk (see bootstrap status for the cause of the delay)")
 }

@@ -182,7 +182,7 @@ func (r *Reporter) unreachableStatus(row member.Member, from netip.Addr) member.
 		text += "; last seen in phase " + string(row.Phase)
 	}
 	silent, _ := r.Absences.Silence(row.Inst, r.Now())
-	return member.Status{Member: row, SilentSince: r.Now().Add(-silent), Problem: fmt.Sprintf("%s: check that it is powered on and can reach %s", text, from)}
+	return member.Status{Member: row, SilentSince: r.Now().Add(-silent), Problem: fmt.Sprintf("%s: check that the server is powered on and can reach %s", text, from)}
 }
 
 // missing returns a status entry for the expected servers that a formed cluster has never seen. Before

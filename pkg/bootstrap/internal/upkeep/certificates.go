@@ -267,7 +267,7 @@ func (r *CertificateRenewer) Expired(requestErr error) string {
 	}
 	var invalid x509.CertificateInvalidError
 	if errors.As(requestErr, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil && expired(plan.Certificate{Until: invalid.Cert.NotAfter}) {
-		return fmt.Sprintf("the API server certificate expired on %s; the control plane that serves it will renew it automatically unless its agent is too old; see docs/runbook.md, \"Certificates\"", session.FormatTime(invalid.Cert.NotAfter))
+		return fmt.Sprintf("the API server certificate expired on %s; it will be renewed automatically unless the agent on that control plane is too old; see docs/runbook.md, \"Certificates\"", session.FormatTime(invalid.Cert.NotAfter))
 	}
 	return ""
 }

@@ -33,7 +33,7 @@ func (r *CARenewer) RenewCAs(ctx context.Context, yes bool) ([]string, error) {
 		return nil, err
 	}
 	if !r.cas.Newer(certificates) {
-		return nil, fmt.Errorf("%w: the CAs are valid until %s, but new certificates would expire on %s: check this server's clock", agent.ErrRefused, session.FormatTime(r.cas.End()), session.FormatTime(until))
+		return nil, fmt.Errorf("%w: the CAs are valid until %s, but renewal would not extend them (the new certificates would expire on %s): check this server's clock", agent.ErrRefused, session.FormatTime(r.cas.End()), session.FormatTime(until))
 	}
 	messages := []string{
 		fmt.Sprintf("The CAs expire on %s. They will get new certificates for the same keys, valid until %s.", session.FormatTime(r.cas.End()), session.FormatTime(until)),

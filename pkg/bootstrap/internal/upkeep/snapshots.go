@@ -258,7 +258,7 @@ func (s *Snapshotter) replicate(ctx context.Context, snapshot member.Snapshot, r
 		missing--
 	}
 	if missing > 0 {
-		return fmt.Errorf("%s is missing %d of its copies (will retry): %s", snapshot.Name(), missing, session.JoinNames(failures))
+		return fmt.Errorf("cannot copy %s to enough servers (%d more needed; will retry): %s", snapshot.Name(), missing, session.JoinNames(failures))
 	}
 	s.copied = snapshot.SHA256
 	return nil

@@ -113,7 +113,7 @@ func (c Client) Divergent(ctx context.Context, self string) (revision int64, dif
 		}
 	}
 	if len(differ) > agree {
-		err = fmt.Errorf("the local etcd member's data differs from %s at revision %d; see docs/runbook.md, \"etcd has lost its data\"", strings.Join(differ, ", "), revision)
+		err = fmt.Errorf("the local etcd member's data differs from that of %s at revision %d; see docs/runbook.md, \"etcd has lost its data\"", strings.Join(differ, ", "), revision)
 	}
 	return revision, differ, err
 }

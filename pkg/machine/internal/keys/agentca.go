@@ -91,7 +91,7 @@ func splitPair(bundle []byte) (cert, key []byte, err error) {
 
 func (s *Store) adopt(ca *identity.Authority, pinned string) error {
 	if ca.Hash() != pinned {
-		return fmt.Errorf("the agent CA has hash %s, but the decree pins %s", ca.Hash(), pinned)
+		return fmt.Errorf("the agent CA has hash %s, expected %s", ca.Hash(), pinned)
 	}
 	key, err := ca.KeyPEM()
 	if err != nil {
@@ -122,7 +122,7 @@ func (s *Store) CanSign() bool { return s.authority() != nil }
 func (s *Store) Lead(pinned string) error {
 	if ca := s.authority(); ca != nil {
 		if ca.Hash() != pinned {
-			return fmt.Errorf("this server's agent CA has hash %s, but the decree pins %s", ca.Hash(), pinned)
+			return fmt.Errorf("this server's agent CA has hash %s, expected %s", ca.Hash(), pinned)
 		}
 		return nil
 	}

@@ -218,7 +218,7 @@ func (s *Store) Install(e agent.Enrolment, pinned string) error {
 		return err
 	}
 	if got := identity.Hash(ca); got != pinned {
-		return fmt.Errorf("the received agent CA has hash %s, but the decree pins %s: the response came from another cluster", got, pinned)
+		return fmt.Errorf("the received agent CA has hash %s, expected %s: the response came from another cluster", got, pinned)
 	}
 	key, err := os.ReadFile(s.path(LeafKeyFile))
 	if err != nil {

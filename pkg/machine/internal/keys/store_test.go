@@ -117,14 +117,14 @@ func TestPins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := joiner.Install(e, wrong); err == nil || !strings.Contains(err.Error(), "the decree pins "+wrong) {
+	if err := joiner.Install(e, wrong); err == nil || !strings.Contains(err.Error(), ", expected "+wrong) {
 		t.Errorf("Install: %v", err)
 	}
 	bundle, err := leader.AgentCA()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := joiner.AdoptAgentCA(bundle, wrong); err == nil || !strings.Contains(err.Error(), "the decree pins "+wrong) {
+	if err := joiner.AdoptAgentCA(bundle, wrong); err == nil || !strings.Contains(err.Error(), ", expected "+wrong) {
 		t.Errorf("AdoptAgentCA: %v", err)
 	}
 	own, err := joiner.EnsureAgentCA()
@@ -132,7 +132,7 @@ func TestPins(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range []string{wrong, pin, ""} {
-		if err := joiner.Lead(p); err == nil || !strings.Contains(err.Error(), "the decree pins "+p) {
+		if err := joiner.Lead(p); err == nil || !strings.Contains(err.Error(), ", expected "+p) {
 			t.Errorf("Lead(%q): %v", p, err)
 		}
 	}

@@ -188,7 +188,7 @@ func (r Remains) diskLines() []string {
 		out = append(out, "remove "+path)
 	}
 	if r.hasElectionState {
-		out = append(out, "remove "+layout.Elect+" (this server's vote and instance ID)")
+		out = append(out, "remove "+layout.Elect+" (this server's election state and instance ID)")
 	}
 	return out
 }
@@ -265,7 +265,7 @@ func ClearDisk(ctx context.Context, r Reset) error {
 		return err
 	}
 	if err := os.RemoveAll(r.path(layout.Elect)); err != nil {
-		return fmt.Errorf("removing this server's vote: %w", err)
+		return fmt.Errorf("removing this server's election state: %w", err)
 	}
 	return durable.Flush(r.path(layout.State))
 }

@@ -23,14 +23,14 @@ import (
 const doctorHelp = `bootstrap doctor checks this server and its connectivity to its peers: kernel, disks, metadata,
 clocks, routes, MTU, ports in both directions, Kubernetes and certificates. Each check reports
 ok, warn or fail, with a remedy. The checks are read-only, run in parallel and take at most five
-seconds. The agent is not required, so you can also run the command before the first boot.
+seconds. The agent is not required, so you can also run the command before installing it.
 
 Usage: bootstrap doctor [--config FILE] [--all] [-o text|json]
 
 Examples:
   bootstrap doctor                       # show warnings and failures
   bootstrap doctor --all                 # show the result of every check
-  bootstrap doctor --config cluster.yaml # check against your cluster file before the first boot
+  bootstrap doctor --config cluster.yaml # check against your cluster file before the agent starts
   bootstrap doctor -o json | jq '.checks[] | select(.state == "fail")'
 
 Exit codes: 0 no check failed, 1 a check failed, 64 usage error, 77 not root, 78 invalid cluster

@@ -46,7 +46,7 @@ type reset struct {
 
 var resetCommand = cli.Command{
 	Name: "reset", Help: resetHelp, Root: changesNetwork,
-	Summary: "revert this server to its state before the first boot",
+	Summary: "remove Kubernetes and the cluster state from this server",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var r reset
 		set.BoolVar(&r.yes, "yes", false, yesUsage)

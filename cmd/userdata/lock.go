@@ -31,9 +31,9 @@ userdata serve and later runs. Interrupted downloads are resumed,
 transient errors are retried, and a mirror that does not respond is skipped.
 
 spec.agent.from selects the agent: the release that matches this program, the bootstrap
-binary in the same directory as this program, or the agent in the server image. The
-its agent and its default versions until you pass --update. A local agent is also
-replaced if the download cache no longer has the pinned build.
+binary in the same directory as this program, or the agent in the server image. An
+existing lock file keeps its agent and its default versions until you pass --update. A
+local agent is also replaced if the download cache no longer has the pinned build.
 
 Digests of the pod network images are fetched from their registry, using your docker
 credentials if present. If servers get their images from archives, or only mirrors are
@@ -46,8 +46,8 @@ Bake the archive into the server image, or copy it to your mirrors. Later runs k
 pinning images until you remove "images:" from the lock file. Pinning a new Kubernetes
 version requires Linux, because the command runs that version's kubeadm.
 
-With --from, files are read from a directory that is organised by URL host and path,
-as wget -x creates it. For a pod network image, the directory must contain the output
+With --from, files are read from a directory organised by URL host and path, as
+created by wget -x. For a pod network image, the directory must contain the output
 of crane manifest. With --from, the network is used only for --images.
 
 Examples:

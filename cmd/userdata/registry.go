@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"strings"
@@ -56,7 +57,11 @@ func (r *resolution) image(ctx context.Context, s source, url string) (cluster.D
 func (r *resolution) manifest(ctx context.Context, s source, url string) ([]byte, error) {
 	registry, _, _ := strings.Cut(r.artifact.Image, "/")
 	if s.registry == "" && s.from != "" || !strings.HasPrefix(url, "https://"+registry+"/v2/") {
-		return s.read(ctx, url, maxManifest)
+		list, err := s.read(ctx, url, maxManifest)
+		if s.from != "" && errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%w; create the file with `crane manifest %s`", err, r.artifact.Image)
+		}
+		return list, err
 	}
 	list, err := s.image(ctx, r.artifact.Image, "")
 	if err != nil {

@@ -30,7 +30,8 @@ var serveCommand = cli.Command{
 	Help: `Runs a web server for the first boot, and logs each request. It serves the agent, the
 artifacts in the lock file, the archives from userdata lock --images, and cloud-init
 NoCloud seeds: one for each server in spec.static, and one that all servers can share.
-Stop it with Ctrl-C when the cluster has formed. Servers do not need it afterwards.
+Stop it with Ctrl-C when the cluster has formed. Running servers do not need it. If it
+is the only source of the agent, start it again to add servers or upgrade the agent.
 
 For each seed, the command prints a value to use as a kernel argument or as the SMBIOS
 serial number. Seeds contain the secret and are sent unencrypted, so keep their URLs

@@ -88,7 +88,7 @@ func (v *validator) agent() {
 	case release != "":
 		v.errorf(at+".from", "set from: release, or remove spec.artifacts.versions.agent", "is %s, but spec.artifacts.versions.agent selects release %q", a.From, abbreviate(release))
 	case a.From == AgentFromImage && len(a.URLs) > 0:
-		v.errorf(at+".from", "remove from or urls", "is image, but spec.agent.urls makes servers download the agent")
+		v.errorf(at+".from", "remove spec.agent.from or spec.agent.urls", "is image, but spec.agent.urls makes servers download the agent")
 	}
 	for _, arch := range sortedKeys(a.SHA256) {
 		p := at + ".sha256." + arch

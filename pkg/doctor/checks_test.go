@@ -208,7 +208,7 @@ func localRows() []row {
 			s.Network.Firewall = member.FirewallStatus{State: member.FirewallFailed, Reason: "no nft"}
 		}))},
 		{"agent", "ok", "responding", nil},
-		{"agent", "warn agent", "before the first boot", given(agentDown, role(member.NoRole))},
+		{"agent", "warn agent", "not been installed yet", given(agentDown, role(member.NoRole))},
 		{"agent", "fail agent", "systemctl restart muster", given(agentDown)},
 		{"directory", "ok", "running", given(listening("unix", layout.DirectorySock))},
 		{"directory", "skipped", "not a control plane", given(role(member.Worker))},

@@ -24,7 +24,7 @@ func (s Server) agent(ctx context.Context) member.Check {
 	case err == nil:
 		return ok("responding")
 	case s.Role == member.NoRole:
-		return warn("This is expected before the first boot. Otherwise, see systemctl status muster muster-fetch.", "the agent is not responding")
+		return warn("This is expected if the agent has not been installed yet. Otherwise, see systemctl status muster muster-fetch.", "the agent is not responding")
 	}
 	return fail("Run systemctl restart muster, and see journalctl -u muster.", "the agent is not responding")
 }

@@ -111,6 +111,8 @@ func (m merger) parse(f CloudConfigFile) (*yaml.Node, error) {
 		return nil, err
 	case root.Kind != yaml.MappingNode:
 		return nil, m.errorf(root, "a cloud-config must be a mapping, with keys such as packages or runcmd")
+	case lookup(root, "autoinstall") != nil:
+		return nil, m.errorf(lookup(root, "autoinstall"), "autoinstall cannot be merged, because muster would run in the installer instead of the installed system; put the rendered user-data under autoinstall.user-data")
 	case lookup(root, "<<") != nil:
 		return nil, m.errorf(lookup(root, "<<"), "a merge key (<<) is not supported at the top level; specify the merged keys explicitly")
 	}

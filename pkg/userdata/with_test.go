@@ -103,6 +103,7 @@ func TestWithRejects(t *testing.T) {
 		"1.yaml:2: runcmd must be a list":                       cloudConfigs("runcmd: reboot\n"),
 		"1.yaml:2: more than 50000 values":                      cloudConfigs("a: &a [*a]\n"),
 		"1.yaml:2: a merge key":                                 cloudConfigs("<<: {runcmd: [a]}\n"),
+		"1.yaml:2: autoinstall cannot be merged":                cloudConfigs("autoinstall: {version: 1}\n"),
 		"1.yaml:2: the users list omits the default user":       cloudConfigs("users: [{name: anna}]\n"),
 		"1.yaml:2: each element of write_files":                 cloudConfigs("write_files: [/etc/motd]\n"),
 		`2.yaml:3: "a.b" has a different value in 1.yaml:2`:     cloudConfigs("a: {b: 1}\n", "a:\n  b: 2\n"),

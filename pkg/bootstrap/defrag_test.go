@@ -16,13 +16,13 @@ func (w *keptCluster) fragment(broken error, names ...string) {
 	}
 }
 
-// defragmenting counts the members that do so now, and all attempts.
-func (w *keptCluster) defragmenting() (now, attempts int) {
+// defragmenting returns the members that do so now, and counts all attempts.
+func (w *keptCluster) defragmenting() (now []string, attempts int) {
 	for _, name := range []string{"cp1", "cp2", "cp3"} {
 		d := &w.named(name).database
 		d.with(func() {
 			if attempts += d.attempts; time.Now().Before(d.until) {
-				now++
+				now = append(now, name)
 			}
 		})
 	}
@@ -32,29 +32,29 @@ func (w *keptCluster) defragmenting() (now, attempts int) {
 func TestDefragInTurns(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.fragment(nil, "cp1", "cp2", "cp3")
-		restarted := false
+		restarted := "" // the first member to get the turn, which depends on who asks first
 		for range 15 * 12 {
 			pass(5 * time.Second)
 			now, _ := w.defragmenting()
-			if now > 1 {
-				t.Fatalf("%d members defragment at once", now)
+			if len(now) > 1 {
+				t.Fatalf("%v defragment at once", now)
 			}
-			if now == 1 && !restarted {
-				restarted = true
-				w.says(0, "cp1", "defragmentation running: defragmenting etcd to free 1024 MiB; cordoned: false")
-				w.powerOff("cp1") // for the fake database, only the agent
-				w.boot("cp1")
+			if len(now) == 1 && restarted == "" {
+				restarted = now[0]
+				w.says(0, restarted, "defragmentation running: defragmenting etcd to free 1024 MiB; cordoned: false")
+				w.powerOff(restarted) // for the fake database, only the agent
+				w.boot(restarted)
 			}
 		}
-		if now, attempts := w.defragmenting(); now != 0 || attempts != 3 {
-			t.Errorf("%d attempts, %d still running; want one for each member", attempts, now)
+		if now, attempts := w.defragmenting(); len(now) != 0 || attempts != 3 {
+			t.Errorf("%d attempts, %v still running; want one for each member", attempts, now)
 		}
-		w.says(0, "cp1", atRest)
+		w.says(0, restarted, atRest)
 
 		// A failure ends the turn, and neither it nor new free space starts a loop.
-		w.fragment(errors.New("no space left on device"), "cp1", "cp2")
-		w.says(5*time.Minute, "cp1", atRest)
-		if _, attempts := w.defragmenting(); attempts != 4 { // only cp1's agent has forgotten its last one
+		w.fragment(errors.New("no space left on device"), "cp1", "cp2", "cp3")
+		w.says(5*time.Minute, restarted, atRest)
+		if _, attempts := w.defragmenting(); attempts != 4 { // only the restarted agent has forgotten its last one
 			t.Errorf("%d attempts, want 4", attempts)
 		}
 	})

@@ -145,14 +145,26 @@ func (h *Host) installUnits(ctx context.Context) error {
 	if _, err := h.put(agentLimits, units.AgentLimits()); err != nil {
 		return err
 	}
-	if _, err := h.Units.Install(ctx, files); err != nil {
+	if err := h.installAndEnable(ctx, files, layout.UnitContainerd, layout.UnitKubelet, layout.UnitRoutes, layout.UnitUpgrade); err != nil {
 		return err
 	}
 	// The kubelet's unit wants it, but may run since before there was one.
-	if err := h.Units.Start(ctx, layout.UnitPods); err != nil {
+	return h.Units.Start(ctx, layout.UnitPods)
+}
+
+// installAndEnable saves a daemon-reload if h.Units supports it.
+func (h *Host) installAndEnable(ctx context.Context, files map[string][]byte, enable ...string) error {
+	type combined interface {
+		InstallAndEnable(ctx context.Context, files map[string][]byte, units ...string) ([]string, error)
+	}
+	if units, ok := h.Units.(combined); ok {
+		_, err := units.InstallAndEnable(ctx, files, enable...)
 		return err
 	}
-	return h.Units.Enable(ctx, layout.UnitContainerd, layout.UnitKubelet, layout.UnitRoutes, layout.UnitUpgrade)
+	if _, err := h.Units.Install(ctx, files); err != nil {
+		return err
+	}
+	return h.Units.Enable(ctx, enable...)
 }
 
 // routeProtocol is the number that muster marks its routes with; the file gives

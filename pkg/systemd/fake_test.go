@@ -66,7 +66,7 @@ func (f *fake) EnableUnitFilesContext(_ context.Context, files []string, _, _ bo
 	defer f.mu.Unlock()
 	var changes []dbus.EnableUnitFileChange
 	for _, n := range files {
-		if f.loaded[n] == "" {
+		if _, err := os.Stat(filepath.Join(f.dir, n)); err != nil { // systemd reads the file, loaded or not
 			return false, nil, fmt.Errorf("Unit file %s does not exist.", n)
 		}
 		if !f.enabled[n] {

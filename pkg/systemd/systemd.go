@@ -97,6 +97,12 @@ func (m *Manager) bus() (bus, error) {
 // makes systemd read them again when any did. It says which names changed, in
 // order. Running units go on as they are.
 func (m *Manager) Install(ctx context.Context, files map[string][]byte) (changed []string, err error) {
+	return m.InstallAndEnable(ctx, files)
+}
+
+// InstallAndEnable combines Install and Enable with a single daemon-reload, which is the slowest part
+// of preparing a host from a baked image.
+func (m *Manager) InstallAndEnable(ctx context.Context, files map[string][]byte, units ...string) (changed []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		path := filepath.Join(m.dir, name)
 		have, err := os.ReadFile(path)
@@ -111,7 +117,11 @@ func (m *Manager) Install(ctx context.Context, files map[string][]byte) (changed
 		}
 		changed = append(changed, name)
 	}
-	if len(changed) == 0 {
+	enabled, err := m.enable(ctx, units)
+	if err != nil {
+		return changed, err
+	}
+	if len(changed) == 0 && !enabled {
 		// A crash between writing and reloading leaves systemd with old text; it
 		// knows that itself.
 		stale, err := m.stale(ctx, files)
@@ -158,18 +168,25 @@ func (m *Manager) reload(ctx context.Context) error {
 // Enable makes units start at boot, as their [Install] says. It does nothing
 // when they do already.
 func (m *Manager) Enable(ctx context.Context, units ...string) error {
+	if changed, err := m.enable(ctx, units); err != nil || !changed {
+		return err
+	}
+	return m.reload(ctx)
+}
+
+func (m *Manager) enable(ctx context.Context, units []string) (changed bool, err error) {
+	if len(units) == 0 {
+		return false, nil
+	}
 	c, err := m.bus()
 	if err != nil {
-		return err
+		return false, err
 	}
 	_, changes, err := c.EnableUnitFilesContext(ctx, units, false, false)
 	if err != nil {
-		return fmt.Errorf("enabling %v: %w", units, err)
+		return false, fmt.Errorf("enabling %v: %w", units, err)
 	}
-	if len(changes) == 0 {
-		return nil
-	}
-	return m.reload(ctx)
+	return len(changes) > 0, nil
 }
 
 // ErrSkipped is wrapped by Start when the unit did not run because a condition of

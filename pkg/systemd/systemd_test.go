@@ -185,6 +185,18 @@ func TestEnableReloadsOnce(t *testing.T) {
 	}
 }
 
+func TestInstallAndEnableReloadsOnce(t *testing.T) {
+	m, f := withFake(t)
+	for range 2 {
+		if _, err := m.InstallAndEnable(t.Context(), map[string][]byte{"a.service": unit("[Service]")}, "a.service"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if f.reloads != 1 || !f.enabled["a.service"] || f.loaded["a.service"] == "" {
+		t.Errorf("%d reloads, enabled %v, loaded %v; want one reload, and the unit enabled and loaded", f.reloads, f.enabled, f.loaded)
+	}
+}
+
 // A crash between writing a unit and reloading must not leave the old text in
 // force.
 func TestInstallReloadsWhatACrashLeft(t *testing.T) {

@@ -242,8 +242,10 @@ type Kubernetes struct {
 	// Preloaded images must also use this prefix. The CoreDNS image must be named coredns, not
 	// coredns/coredns. flannel images are still pulled from ghcr.io, or from its mirrors in
 	// spec.registries.
-	ImageRepository   string      `yaml:"imageRepository,omitempty" example:"mirror.example.net/k8s"`
-	APIServer         Component   `yaml:"apiServer,omitempty"`
+	ImageRepository string    `yaml:"imageRepository,omitempty" example:"mirror.example.net/k8s"`
+	APIServer       Component `yaml:"apiServer,omitempty"`
+	// ControllerManager adds flags and volumes to kube-controller-manager. New clusters default to
+	// kube-api-qps=100 and kube-api-burst=200.
 	ControllerManager Component   `yaml:"controllerManager,omitempty"`
 	Scheduler         Component   `yaml:"scheduler,omitempty"`
 	Etcd              EtcdOptions `yaml:"etcd,omitempty"`

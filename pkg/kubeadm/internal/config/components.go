@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -24,11 +25,21 @@ type Component struct {
 	ExtraVolumes []Volume `yaml:"extraVolumes,omitempty"`
 }
 
+// requestLimits replace the controller manager's default of 20 requests per second. It creates a
+// service account and a token for each controller before any of them starts, so the default delays
+// the first pod by several seconds. It also slows rollouts on hundreds of nodes.
+var requestLimits = []Arg{{"kube-api-qps", "100"}, {"kube-api-burst", "200"}}
+
 // controllerManagerArgs are the same on every control plane. kubeadm before 1.36 creates the
 // FlexVolume directory under /usr by default, so the controller manager would not start on a
 // server where /usr is read-only (kubernetes/kubernetes#136423).
 func controllerManagerArgs(k cluster.Kubernetes) []Arg {
 	args := nodeMasks(k)
+	for _, limit := range requestLimits {
+		if !slices.ContainsFunc(k.ControllerManager.ExtraArgs, func(a cluster.ExtraArg) bool { return a.Name == limit.Name }) {
+			args = append(args, limit)
+		}
+	}
 	var minor int
 	if _, err := fmt.Sscanf(k.Version, "v1.%d.", &minor); err == nil && minor < 36 {
 		args = append(args, Arg{"flex-volume-plugin-dir", layout.KubeletData + "/volumeplugins"})

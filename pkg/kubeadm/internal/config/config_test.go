@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -154,6 +155,14 @@ func TestFlexVolumesStayOutOfUsr(t *testing.T) {
 		if got := bytes.Contains(data, []byte(arg)); got != want {
 			t.Errorf("%s: flex-volume-plugin-dir is set: %t, want %t\n%s", version, got, want, data)
 		}
+	}
+}
+
+func TestRequestLimitsCanBeOverridden(t *testing.T) {
+	k := cluster.Kubernetes{Version: "v1.36.3", ControllerManager: cluster.Component{ExtraArgs: []cluster.ExtraArg{{Name: "kube-api-qps", Value: "7"}}}}
+	got := Component{ExtraArgs: controllerManagerArgs(k)}.with(k, k.ControllerManager).ExtraArgs
+	if want := []Arg{{"kube-api-burst", "200"}, {"kube-api-qps", "7"}}; !slices.Equal(got, want) {
+		t.Errorf("flags are %v, want %v", got, want)
 	}
 }
 

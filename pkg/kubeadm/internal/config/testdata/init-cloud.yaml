@@ -49,6 +49,12 @@ apiServer:
   extraArgs:
     - name: shutdown-delay-duration
       value: 3s
+controllerManager:
+  extraArgs:
+    - name: kube-api-qps
+      value: "100"
+    - name: kube-api-burst
+      value: "200"
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 cgroupDriver: systemd

@@ -51,6 +51,10 @@ controllerManager:
   extraArgs:
     - name: node-cidr-mask-size-ipv6
       value: "80"
+    - name: kube-api-qps
+      value: "100"
+    - name: kube-api-burst
+      value: "200"
 ---
 apiVersion: kubelet.config.k8s.io/v1beta1
 cgroupDriver: systemd

@@ -79,6 +79,10 @@ apiServer:
       pathType: Directory
 controllerManager:
   extraArgs:
+    - name: kube-api-qps
+      value: "100"
+    - name: kube-api-burst
+      value: "200"
     - name: feature-gates
       value: KubeletInUserNamespace=true
     - name: terminated-pod-gc-threshold

@@ -62,13 +62,13 @@ func (b *bench) bare(ctx context.Context) (results []result, err error) {
 		fmt.Printf("  copies of the %d MB that the mirror sent: %.2f to the agents (including each server's agent binary), %.2f to the script\n", s.size/1e6, sent, sentToScript)
 	}
 	return []result{
-		{fmt.Sprintf("%d+%d bare, %d Mbit/s mirror, to the first Service's answer, agents / script, median of %d", b.controlPlanes, b.workers, mirrorMbits, b.pairs), median(ratios), 0.5, ""},
+		{fmt.Sprintf("%d+%d bare, %d Mbit/s mirror, until all are Ready and a Service answers, agents / script, median of %d", b.controlPlanes, b.workers, mirrorMbits, b.pairs), median(ratios), 0.5, ""},
 		{"sent by the mirror to the agents, including each server's agent binary", median(copies), 1.5, "copies"},
 	}, nil
 }
 
 // formBare forms one cluster, and also returns how many copies of the artifacts the mirror sent.
-func (b *bench) formBare(ctx context.Context, s site, c contender) (took time.Duration, copies float64, err error) {
+func (b *bench) formBare(ctx context.Context, s site, c contender) (f formed, copies float64, err error) {
 	m := &slowMirror{root: s.root}
 	defer func() { err = errors.Join(err, m.stop(ctx)) }()
 	add := c.add
@@ -80,8 +80,8 @@ func (b *bench) formBare(ctx context.Context, s site, c contender) (took time.Du
 	}
 	c.name, c.timeout = c.name+"-bare", bareTimeout
 	c.image = rig.Image{Lower: b.image.Lower[len(b.image.Lower)-1:]} // Debian
-	took, err = b.cluster(ctx, c)
-	return took, float64(m.sent.Load()) / float64(s.size), err
+	f, err = b.cluster(ctx, c)
+	return f, float64(m.sent.Load()) / float64(s.size), err
 }
 
 // newSite fills a mirror below dir with the agent and the test image's programs and container

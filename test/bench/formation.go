@@ -27,7 +27,7 @@ const patience = 10 * time.Minute
 // formation forms clusters by agents and by the script in turn, A B A B, so that
 // what else the machine does falls on both, and compares each pair.
 func (b *bench) formation(ctx context.Context) ([]result, error) {
-	var ratios []float64
+	var whole, first []float64
 	var usage []result
 	image := rig.Image(b.image)
 	for pair := range b.pairs {
@@ -53,13 +53,13 @@ func (b *bench) formation(ctx context.Context) ([]result, error) {
 		if err != nil {
 			return nil, err
 		}
-		ratios = append(ratios, b.compare(pair, agents, script))
+		whole = append(whole, b.compare(pair, agents, script))
+		first = append(first, agents.served.Seconds()/script.served.Seconds())
 	}
-	ratio := result{
-		what:  fmt.Sprintf("%d+%d preinstalled, to the first Service's answer, agents / script, median of %d", b.controlPlanes, b.workers, b.pairs),
-		value: median(ratios), budget: 0.8,
-	}
-	return append([]result{ratio}, usage...), nil
+	return append([]result{
+		{fmt.Sprintf("%d+%d preinstalled, until all are Ready and a Service answers, agents / script, median of %d", b.controlPlanes, b.workers, b.pairs), median(whole), 0.8, ""},
+		{"the same, until the Service answers", median(first), 1, ""},
+	}, usage...), nil
 }
 
 // spec is the cluster that the agents form.
@@ -67,10 +67,11 @@ func (b *bench) spec() rig.Cluster {
 	return rig.Cluster{Name: "bench", Servers: b.controlPlanes + b.workers, ControlPlanes: b.controlPlanes, Services: true, PodNetwork: cluster.PodNetworkFlannel}
 }
 
-// compare prints the times of a pair, and returns their ratio.
-func (b *bench) compare(pair int, agents, script time.Duration) float64 {
-	ratio := agents.Seconds() / script.Seconds()
-	fmt.Printf("pair %d of %d: agents %.1f s, script %.1f s, ratio %.2f\n", pair+1, b.pairs, agents.Seconds(), script.Seconds(), ratio)
+// compare prints the times of a pair, and returns the ratio of their totals.
+func (b *bench) compare(pair int, agents, script formed) float64 {
+	ratio := agents.took.Seconds() / script.took.Seconds()
+	fmt.Printf("pair %d of %d: agents %.1f s, script %.1f s, ratio %.2f; first Service after %.1f s and %.1f s\n",
+		pair+1, b.pairs, agents.took.Seconds(), script.took.Seconds(), ratio, agents.served.Seconds(), script.served.Seconds())
 	return ratio
 }
 
@@ -95,7 +96,8 @@ func served(ctx context.Context, r *rig.Rig) ([]result, error) {
 type formed struct {
 	start  time.Time            // the first power-on
 	ready  map[string]time.Time // by node
-	served time.Duration
+	served time.Duration        // until a Service answered through the router
+	took   time.Duration        // until all nodes were Ready too
 }
 
 // contender is one way to form a cluster.
@@ -108,27 +110,26 @@ type contender struct {
 	after    func(context.Context, *rig.Rig, formed) error // optional; inspects the formed cluster
 }
 
-// cluster forms one cluster and returns the time from the first power-on until a Service has
-// answered through the router. It fails unless all nodes become Ready too.
-func (b *bench) cluster(ctx context.Context, c contender) (served time.Duration, err error) {
+// cluster forms one cluster, and waits until all nodes are Ready and a Service answers.
+func (b *bench) cluster(ctx context.Context, c contender) (f formed, err error) {
 	name := c.name
 	ctx, cancel := context.WithTimeoutCause(ctx, c.timeout, fmt.Errorf("the cluster of the %s is not formed after %v", name, c.timeout))
 	defer cancel()
 	if err := rig.Destroy(ctx, b.dir, nil); err != nil {
-		return 0, err
+		return f, err
 	}
 	r, err := rig.New(ctx, rig.Options{Name: "bench", Dir: b.dir, Image: c.image, Tools: b.image.Lower})
 	if err != nil {
-		return 0, err
+		return f, err
 	}
 	defer func() {
 		// The deadline may be over; the servers must go all the same.
 		err = errors.Join(err, r.Close(context.WithoutCancel(ctx)))
 	}()
 	if err := c.add(ctx, r); err != nil {
-		return 0, err
+		return f, err
 	}
-	f := formed{start: time.Now(), ready: map[string]time.Time{}}
+	f = formed{start: time.Now(), ready: map[string]time.Time{}}
 	group, forming := errgroup.WithContext(ctx)
 	for _, s := range r.Servers() {
 		group.Go(func() error { return s.Boot(forming) })
@@ -149,16 +150,16 @@ func (b *bench) cluster(ctx context.Context, c contender) (served time.Duration,
 		return err
 	})
 	err = group.Wait()
-	took := time.Since(f.start)
+	f.took = time.Since(f.start)
 	logs := b.dir + "-" + name + "-logs"
 	if err := errors.Join(err, r.CollectLogs(context.WithoutCancel(ctx), logs)); err != nil {
-		return 0, fmt.Errorf("cluster of the %s: %w; journals are in %s", name, err, logs)
+		return f, fmt.Errorf("cluster of the %s: %w; journals are in %s", name, err, logs)
 	}
-	fmt.Fprintf(os.Stderr, "bench: formed by the %s: %.1f s, served after %.1f s\n", name, took.Seconds(), f.served.Seconds())
+	fmt.Fprintf(os.Stderr, "bench: formed by the %s: %.1f s, served after %.1f s\n", name, f.took.Seconds(), f.served.Seconds())
 	if c.after != nil {
 		err = c.after(ctx, r, f)
 	}
-	return f.served, err
+	return f, err
 }
 
 // firstAddress is that of the first Service, on both sides.

@@ -49,9 +49,13 @@ runcmd:
 			reload: "ufw reload; systemctl restart systemd-networkd",
 		},
 		"rhel": {
-			packages: []string{"dbus", "udev", "network-manager", "firewalld"},
+			packages: []string{"dbus", "udev", "netbase", "network-manager", "firewalld"},
 			files: func(s *rig.Server) map[string]string {
-				return map[string]string{"/etc/NetworkManager/system-connections/eth0.nmconnection": fmt.Sprintf(keyfile, s.Addr, s.Gateway, rig.MetadataAddr)}
+				return map[string]string{
+					"/etc/NetworkManager/system-connections/eth0.nmconnection": fmt.Sprintf(keyfile, s.Addr, s.Gateway, rig.MetadataAddr),
+					// A test server boots with its address set, so NetworkManager would ignore the profile.
+					"/etc/NetworkManager/conf.d/10-test.conf": "[device-eth0]\nmatch-device=interface-name:eth0\nkeep-configuration=no\n",
+				}
 			},
 			active: "firewall-cmd --state; firewall-cmd --get-zone-of-interface eth0; nmcli -t -f DEVICE,STATE device | grep -x eth0:connected; ! nmcli -t -f DEVICE,STATE device | grep -E '^(cni0|flannel|veth)' | grep -v unmanaged",
 			reload: "firewall-cmd --reload; systemctl restart NetworkManager",

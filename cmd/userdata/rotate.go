@@ -84,7 +84,7 @@ func rotate(s cli.Streams, file, path string) error {
 
 // rotated is what a new secret takes. docs/threat-model.md says what the secret is
 // for.
-const rotated = `wrote %s; the old secret is %s
+const rotated = `wrote %s; the old secret was saved as %s
 
 If %s has not formed yet, render the user-data again and reinstall the servers.
 Servers with different secrets cannot communicate.

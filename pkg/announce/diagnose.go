@@ -59,7 +59,7 @@ func reason(p plan.Peer, f facts) (text string, pending bool) {
 	case !f.sourceHere:
 		return fmt.Sprintf("source address %s is not assigned to any interface on this server; correct the metadata or the network configuration", p.Source), false
 	case errors.Is(f.routeErr, unix.ENETUNREACH) || errors.Is(f.routeErr, unix.EHOSTUNREACH) || has("network is unreachable"):
-		return fmt.Sprintf("no route to %s; the agent should add one through the private gateway (see journalctl -u muster)", p.Address), false
+		return fmt.Sprintf("no route to %s; the agent has not added one through the private gateway yet (see journalctl -u muster)", p.Address), false
 	case f.note != notification{}:
 		return noteReason(p, f), false
 	case has("connection refused"):

@@ -50,7 +50,7 @@ var rules = table([]group{
 	{NewServers, "a server's role is assigned when it joins and does not change",
 		`spec.servers.eligible.tag spec.servers.eligible.hostname spec.servers.eligible.list spec.servers.eligible.all spec.servers.eligible.none spec.static[].tags`},
 	{NewServers, "used only by `userdata render`", `spec.secretFrom.exec spec.secretFrom.env spec.secretFrom.file`},
-	{NewServers, "selects the cluster that servers with this user-data join", `spec.join.ca`},
+	{NewServers, "determines which cluster new servers join", `spec.join.ca`},
 	{NewServers, "admits the servers that boot with this user-data", `spec.join.invitation`},
 	{NewServers, "an existing server would get a new identity: do not change this field on existing servers", `spec.identity.source spec.static[].id`},
 	{NewServers, "cannot be changed after a server has joined: remove the server, then add it again",

@@ -5,7 +5,8 @@ import "time"
 // Servers specifies the number of servers and which of them can become control planes.
 type Servers struct {
 	// Expect is the number of servers (N) that receive the founding user-data, including workers,
-	// from 1 to 1000. All of them vote. Cannot be changed after the cluster has formed.
+	// from 1 to 1000. All of them vote, unless electors is set. Cannot be changed after the
+	// cluster has formed.
 	Expect int `yaml:"expect" required:"true" example:"5"`
 	// ControlPlanes is the number of servers that become control planes: usually 1 or 3,
 	// rarely 5 or 7. If more servers are eligible and the platform reports top-of-rack switches

@@ -35,7 +35,7 @@ func (k Keys) Next() (next member.KeyState, waits string) {
 	switch {
 	case !k.Due():
 	case next.Step == member.KeysSettled && k.Known && k.Forming:
-		waits = "a second control plane, or for the cluster to be one day old"
+		waits = "a second control plane to join, or until 24 hours after cluster creation"
 	case next.Step == member.KeysSettled:
 		next = member.KeyState{CA: next.CA, Serial: next.Serial + 1, Closed: k.Known, Revision: k.Revision, Step: member.KeysAccept}
 	default:

@@ -104,7 +104,7 @@ func ReadJournal(path string) ([]Entry, error) {
 func scanJournal(path string) (entries []Entry, whole int64, skipped int, err error) {
 	data, err := readBounded(path, maxJournal)
 	if err != nil {
-		return nil, 0, 0, fmt.Errorf("reading the journal: %w", err)
+		return nil, 0, 0, fmt.Errorf("reading the journal file: %w", err)
 	}
 	if len(data) > maxJournal {
 		return nil, 0, 0, fmt.Errorf("the journal %s exceeds %d bytes: move the file to another location", path, maxJournal)

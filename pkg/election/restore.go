@@ -138,7 +138,7 @@ func (m RestoreMessage) Next(replies []RestoreReply, needed []string) (RestoreMe
 		return m, fmt.Errorf("%d of %d founding servers agreed (%d required)", len(votes), m.Founders, m.Quorum())
 	}
 	if !m.Keeps() && slices.ContainsFunc(needed, func(inst string) bool { return !agreed[inst] }) {
-		return m, errors.New("a server that must take part in the restore did not agree")
+		return m, errors.New("not all required control planes approved the restore")
 	}
 	switch m.Kind {
 	case MsgPrepare:

@@ -378,7 +378,7 @@ func (k *Kubeadm) layFiles(n plan.Node, a *Authorities) error {
 func (k *Kubeadm) removeSecrets(file string) error {
 	for _, p := range []string{file, layout.DiscoveryFile} {
 		if err := os.Remove(k.path(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("removing a bootstrap token file: %w", err)
+			return fmt.Errorf("removing bootstrap credentials: %w", err)
 		}
 	}
 	return nil

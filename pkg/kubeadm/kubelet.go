@@ -78,7 +78,7 @@ func (c *Certificates) Rejoin(ctx context.Context, n plan.Node, j plan.Join) err
 // Rejoined takes away what Rejoin left, once the kubelet has its certificate.
 func (c *Certificates) Rejoined() error {
 	if err := os.Remove(c.path(layout.KubeletJoins)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("removing a bootstrap token file: %w", err)
+		return fmt.Errorf("removing bootstrap credentials: %w", err)
 	}
 	return nil
 }

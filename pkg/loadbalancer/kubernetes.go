@@ -23,8 +23,9 @@ type Kubernetes struct {
 	Open func() (*kubeapi.API, error) // for each call: certificates are renewed
 	Now  func() time.Time
 
-	mu   sync.Mutex
-	told map[string]time.Time
+	mu    sync.Mutex
+	told  map[string]time.Time
+	swept time.Time // when expired events were last removed from told
 }
 
 // annotationHolders has the UIDs of the Services that use an address, with blanks between.
@@ -186,7 +187,8 @@ func (k *Kubernetes) Tell(ctx context.Context, n services.Note) error {
 		"source":         map[string]string{"component": services.Writer},
 		"firstTimestamp": now, "lastTimestamp": now, "count": 1,
 	}, nil)
-	if err == nil {
+	// A terminating namespace or a quota would refuse the event again after every change to any Service.
+	if err == nil || kubeapi.HasCode(err, http.StatusForbidden) {
 		k.mu.Lock()
 		k.told[name] = k.Now()
 		k.mu.Unlock()
@@ -201,9 +203,13 @@ func (k *Kubernetes) due(name string) bool {
 	if k.told == nil {
 		k.told = map[string]time.Time{}
 	}
-	maps.DeleteFunc(k.told, func(_ string, at time.Time) bool { return k.Now().Sub(at) > eventLife })
-	_, told := k.told[name]
-	return !told
+	now := k.Now()
+	if now.Sub(k.swept) > eventLife {
+		maps.DeleteFunc(k.told, func(_ string, at time.Time) bool { return now.Sub(at) > eventLife })
+		k.swept = now
+	}
+	at, told := k.told[name]
+	return !told || now.Sub(at) > eventLife
 }
 
 // Follow watches Services.

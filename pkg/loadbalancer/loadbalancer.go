@@ -45,6 +45,9 @@ const (
 	retry  = 5 * time.Second       // after an error
 )
 
+// eventBudget is how long one look writes events, so that thousands of warnings do not delay the next assignment.
+const eventBudget = time.Second
+
 // State is how far the assigning is.
 type State struct {
 	Waiting int   // Services without the address that they should have
@@ -139,10 +142,15 @@ func (a *Assigner) Look(ctx context.Context) (waiting int, again time.Duration, 
 	for _, c := range plan.Release {
 		w.do(func() (bool, error) { return a.Cluster.DeleteClaim(ctx, c) })
 	}
+	again = idle
+	deadline := a.Now().Add(eventBudget)
 	for _, n := range plan.Notes {
+		if a.Now().After(deadline) {
+			again = retry
+			break
+		}
 		a.tell(ctx, n)
 	}
-	again = idle
 	if plan.Again > 0 {
 		again = min(again, plan.Again)
 	}

@@ -86,6 +86,7 @@ func (r *Reconciler) rulesFor(strays []plan.Stray) ([]rule, error) {
 	var out []rule
 	var errs []error
 	links := map[netip.Addr]string{} // "" where there is none
+	seen := map[rule]bool{}
 	for _, s := range strays {
 		link, asked := links[s.On]
 		if !asked {
@@ -95,8 +96,8 @@ func (r *Reconciler) rulesFor(strays []plan.Stray) ([]rule, error) {
 			}
 			links[s.On] = link
 		}
-		if one := (rule{s.To, link, s.Silent}); link != "" && !slices.Contains(out, one) {
-			out = append(out, one)
+		if one := (rule{s.To, link, s.Silent}); link != "" && !seen[one] {
+			out, seen[one] = append(out, one), true
 		}
 	}
 	return out, errors.Join(errs...)
@@ -126,7 +127,11 @@ func (r *Reconciler) lookAtRules() ([]Change, error) {
 }
 
 func without(list, others []rule) []rule {
-	return slices.DeleteFunc(slices.Clone(list), func(r rule) bool { return slices.Contains(others, r) })
+	drop := map[rule]bool{}
+	for _, r := range others {
+		drop[r] = true
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(r rule) bool { return drop[r] })
 }
 
 // ListRules returns ours, known by their protocol.

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -58,6 +59,7 @@ type Announced struct {
 // Announce returns the addresses to announce, those of the oldest Services first, and
 // after which time there may be more; 0 is when the Services change.
 func Announce(lb cluster.LoadBalancer, list []Service, stands Stands, now time.Time) (out []Announced, again time.Duration) {
+	pools, position, names := indexPools(lb.Pools), map[netip.Addr]int{}, map[netip.Addr][]string{}
 	list = slices.Clone(list)
 	slices.SortFunc(list, func(a, b Service) int { return older(&a, &b) })
 	for _, s := range list {
@@ -65,7 +67,7 @@ func Announce(lb cluster.LoadBalancer, list []Service, stands Stands, now time.T
 			continue
 		}
 		for _, a := range s.Addresses {
-			if !inPool(lb, a) {
+			if pools.poolOf(a) == nil {
 				continue
 			}
 			if left := settled - now.Sub(stands[a]); left > 0 {
@@ -74,56 +76,41 @@ func Announce(lb cluster.LoadBalancer, list []Service, stands Stands, now time.T
 				}
 				continue
 			}
-			out = share(out, a, s)
+			if names[a] == nil {
+				position[a], out = len(out), append(out, Announced{Address: a})
+			}
+			names[a] = append(names[a], s.String())
+			// Services with policy Local share an address only if they have the same pods, or if their
+			// owners vouch that the pods run on the same servers, so one health port is enough.
+			if o := &out[position[a]]; s.Local && o.HealthPort == 0 {
+				o.HealthPort = s.HealthPort
+			}
 		}
 	}
+	for i := range out {
+		out[i].Services = strings.Join(names[out[i].Address], " ")
+	}
 	return out, again
-}
-
-// share adds a Service's address. Services that share one have the same pods where one of
-// them has policy Local, so its health port speaks for all.
-func share(out []Announced, a netip.Addr, s Service) []Announced {
-	i := slices.IndexFunc(out, func(o Announced) bool { return o.Address == a })
-	if i < 0 {
-		out, i = append(out, Announced{Address: a, Services: s.String()}), len(out)
-	} else {
-		out[i].Services += " " + s.String()
-	}
-	if s.Local && out[i].HealthPort == 0 {
-		out[i].HealthPort = s.HealthPort
-	}
-	return out
-}
-
-// inPool says whether an address is in a pool of the cluster file, retired ones included.
-func inPool(lb cluster.LoadBalancer, a netip.Addr) bool {
-	return Rules{Pools: lb.Pools}.PoolOf(a) != nil
-}
-
-func holds(p cluster.Pool, a netip.Addr) bool {
-	return slices.ContainsFunc(p.Addresses, func(r netip.Prefix) bool { return r.Contains(a) })
 }
 
 // InUse counts the addresses of the pools that our Services have, and those that there are
 // for Services; all is 0 where there are too many to run out. Of a retired pool only what
 // is in use is there.
 func InUse(lb cluster.LoadBalancer, list []Service) (used, all int) {
-	have := map[netip.Addr]bool{}
+	pools, have := indexPools(lb.Pools), map[netip.Addr]bool{}
 	for _, s := range list {
 		for _, a := range s.Addresses {
-			if s.Ours(lb.Class == cluster.ClassOwn) && inPool(lb, a) {
+			if p := pools.poolOf(a); p != nil && s.Ours(lb.Class == cluster.ClassOwn) && !have[a] {
 				have[a] = true
+				if p.Retired {
+					all++
+				}
 			}
 		}
 	}
 	const countable = 16 // bits
 	for _, p := range lb.Pools {
 		if p.Retired {
-			for a := range have {
-				if holds(p, a) {
-					all++
-				}
-			}
 			continue
 		}
 		for _, r := range p.Addresses {

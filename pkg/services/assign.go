@@ -58,6 +58,9 @@ const (
 	AddressTaken    = "AddressTaken"    // another has the one that was asked for
 	AddressRefused  = "AddressRefused"  // what is asked for cannot be
 	OtherController = "OtherController" // somebody else writes the same status
+
+	// AnnotationIgnored reports an annotation that is unknown, unsupported or overridden.
+	AnnotationIgnored = "AnnotationIgnored"
 )
 
 // Assigner decides who gets which address. It remembers, by its own clock, what Kubernetes
@@ -88,9 +91,18 @@ func (a *Assigner) Occupied(now time.Time, address netip.Addr) {
 // Next says what is to be done. The claims must have been read before the Services: a
 // holder that is not among these is gone.
 func (a *Assigner) Next(now time.Time, claims []Claim, all []Service) Plan {
-	l := look{Assigner: a, now: now, claims: map[netip.Addr]Claim{}, users: map[netip.Addr][]*Service{}, has: map[string]map[int]netip.Addr{}, count: map[int]int{}, former: map[offer]netip.Addr{}, empty: map[offer]bool{}, lost: map[string]Note{}}
+	l := look{
+		Assigner: a, now: now, index: indexPools(a.Pools), wishes: map[*Service]*wish{},
+		claims: map[netip.Addr]Claim{}, held: map[holding]bool{}, pruned: map[netip.Addr]bool{},
+		users: map[netip.Addr][]*Service{}, tenants: map[netip.Addr]*tenants{}, strangers: map[netip.Addr]*tenants{},
+		has: map[string]map[slot]netip.Addr{}, count: map[int]int{}, former: map[offer]netip.Addr{},
+		supplies: map[offer]*supply{}, shareable: map[offer]*shareable{}, lost: map[string]Note{},
+	}
 	for _, c := range claims {
 		l.claims[c.Address] = c
+		for _, uid := range c.Holders {
+			l.held[holding{c.Address, uid}] = true
+		}
 	}
 	a.forget(now, l.claims)
 	l.settle(all)
@@ -105,6 +117,7 @@ func (a *Assigner) Next(now time.Time, claims []Claim, all []Service) Plan {
 			l.serve(s)
 		}
 	}
+	l.warn()
 	l.tidy()
 	l.remember()
 	return l.plan
@@ -134,20 +147,32 @@ func (a *Assigner) forget(now time.Time, claims map[netip.Addr]Claim) {
 // look is one look at everything.
 type look struct {
 	*Assigner
-	now    time.Time
-	claims map[netip.Addr]Claim
-	ours   []*Service                    // the oldest first
-	users  map[netip.Addr][]*Service     // who has an address, or gets it now
-	has    map[string]map[int]netip.Addr // by UID and family: those that a Service of ours keeps
-	count  map[int]int                   // by family: addresses that are announced
-	former map[offer]netip.Addr          // addresses that rest, by the Service that had them
-	empty  map[offer]bool                // pools without a free address
-	lost   map[string]Note               // by UID: why an address in its status stays with another
-	parted []string                      // UIDs of these, and of those others
-	plan   Plan
+	now       time.Time
+	index     *poolIndex
+	wishes    map[*Service]*wish
+	claims    map[netip.Addr]Claim
+	held      map[holding]bool               // the holders of claims
+	pruned    map[netip.Addr]bool            // claims whose holders all use the address
+	ours      []*Service                     // the oldest first
+	users     map[netip.Addr][]*Service      // who has an address, or gets it now
+	tenants   map[netip.Addr]*tenants        // the users that muster manages
+	strangers map[netip.Addr]*tenants        // the other users
+	has       map[string]map[slot]netip.Addr // by UID: those that a Service of ours keeps
+	count     map[int]int                    // by family: addresses that are announced
+	former    map[offer]netip.Addr           // addresses that rest, by the Service that had them
+	supplies  map[offer]*supply              // by requested pools
+	shareable map[offer]*shareable           // by sharing key
+	lost      map[string]Note                // by UID: why an address in its status stays with another
+	parted    []string                       // UIDs of these, and of those others
+	plan      Plan
 }
 
-// offer is a family of what somebody has: a Service, or some pools.
+type holding struct {
+	address netip.Addr
+	uid     string
+}
+
+// offer is a family of what somebody has: a Service, some pools or a sharing key.
 type offer struct {
 	of     string
 	family int
@@ -161,113 +186,58 @@ func (l *look) again(after time.Duration) {
 
 func (l *look) isOurs(s *Service) bool { return s.Ours(l.OnlyOwn) }
 
-// settle finds out who has what. Of two Services with one address the one that holds the
-// claim keeps it, of two that shared it the one that did not change, else the older; what
-// others serve is left to them.
-func (l *look) settle(all []Service) {
-	for i := range all {
-		s := &all[i]
-		if l.isOurs(s) {
-			l.ours = append(l.ours, s)
-			l.has[s.UID] = map[int]netip.Addr{}
-			continue
-		}
-		for _, a := range s.Addresses {
-			l.users[a] = append(l.users[a], s)
-		}
-	}
-	for _, e := range l.Elastic {
-		l.count[familyOf(e.Addr())]++
-	}
-	slices.SortFunc(l.ours, older)
-	order := l.changedLast()
-	for _, held := range []bool{true, false} {
-		for _, s := range order {
-			for _, a := range s.Addresses {
-				if slices.Contains(l.claims[a].Holders, s.UID) != held {
-					continue
-				}
-				if other := l.keep(s, a); other != nil {
-					l.part(s, other, a)
-				}
-			}
-		}
-	}
-	// Claims without an entry in the status: an assigner ended in between.
-	byUID := map[string]*Service{}
+// maxWarnings limits the events about one Service's ignored annotations.
+const maxWarnings = 5
+
+// warn reports ignored annotations. These notes come last, because they are the least urgent.
+func (l *look) warn() {
 	for _, s := range l.ours {
-		byUID[s.UID] = s
-	}
-	for _, a := range slices.SortedFunc(maps.Keys(l.claims), netip.Addr.Compare) {
-		if len(l.users[a]) == 0 {
-			l.former[offer{l.claims[a].Parent, familyOf(a)}] = a
-		}
-		for _, uid := range l.claims[a].Holders {
-			if s := byUID[uid]; s != nil && !slices.Contains(s.Addresses, a) && l.PoolOf(a) != nil && !s.Deleting {
-				if w, err := wishOf(s); err == nil && l.allows(w, a) {
-					l.keep(s, a)
-				}
+		if warnings := l.wishes[s].warnings; !s.Deleting {
+			for _, text := range warnings[:min(len(warnings), maxWarnings)] {
+				l.plan.Notes = append(l.plan.Notes, Note{s, AnnotationIgnored, text})
 			}
 		}
 	}
-}
-
-// keep lets a Service have an address, unless it has one of the family, or another has it
-// who cannot share it: that one is returned.
-func (l *look) keep(s *Service, a netip.Addr) (other *Service) {
-	f := familyOf(a)
-	if _, has := l.has[s.UID][f]; has || !slices.Contains(s.families(), f) {
-		return nil
-	}
-	for _, other := range l.users[a] {
-		if l.isOurs(other) && apart(s, other) != "" {
-			return other
-		}
-	}
-	l.use(s, a)
-	return nil
-}
-
-func (l *look) use(s *Service, a netip.Addr) {
-	if !slices.ContainsFunc(l.users[a], l.isOurs) && l.PoolOf(a) != nil {
-		l.count[familyOf(a)]++
-	}
-	l.users[a] = append(l.users[a], s)
-	l.has[s.UID][familyOf(a)] = a
 }
 
 // serve gives a Service what it lacks.
 func (l *look) serve(s *Service) {
-	has := l.has[s.UID]
+	has, w := l.has[s.UID], l.wishes[s]
 	wants, notes := maps.Clone(has), []Note(nil)
-	w, err := wishOf(s)
-	if err != nil {
-		notes = append(notes, Note{s, AddressRefused, err.Error()})
+	if w.err != nil {
+		notes = append(notes, Note{s, AddressRefused, w.err.Error() + "; muster does not change the Service's addresses until this is corrected"})
 	}
-	for _, f := range s.families() {
-		a, there := has[f]
+	slots, added := w.slots(s), map[int]int{}
+	for _, at := range slots {
+		a, there := has[at]
+		outside := there && l.index.poolOf(a) == nil
 		switch {
-		case err != nil || there && l.PoolOf(a) != nil && l.allows(w, a):
+		case w.err != nil || there && l.allows(w, a):
 			continue
-		case there && l.PoolOf(a) == nil && l.ahead(l.now, s) > 0:
+		case outside && l.ahead(l.now, s) > 0:
 			l.again(l.ahead(l.now, s))
 			continue
-		case there && l.PoolOf(a) == nil && w.pool == "" && !w.addresses[f].IsValid():
+		case outside && !w.requestsPool(at.family) && len(w.addresses[at.family]) == 0:
 			notes = append(notes, Note{s, OtherController, l.foreign(s, a)})
 			continue
 		}
-		found, reason, why := l.find(s, w, f)
+		found, reason, why := l.find(s, w, at)
+		if reason == "" && len(l.users[found]) == 0 { // the count does not yet include this Service's other new addresses
+			if added[at.family]++; l.Limit > 0 && l.count[at.family]+added[at.family] > l.Limit {
+				reason, why = NoAddress, l.limitText(at.family)
+			}
+		}
 		if reason != "" {
 			notes = append(notes, Note{s, reason, why})
 			continue
 		}
-		wants[f] = found
+		wants[at] = found
 	}
-	complete := len(wants) == len(s.families())
+	complete := len(wants) == len(slots)
 	if s.FamilyPolicy == "RequireDualStack" && !complete {
 		wants = has // all or nothing
 	}
-	if s.FamilyPolicy == "PreferDualStack" && len(wants) > 0 { // one will do
+	if s.FamilyPolicy == "PreferDualStack" && len(wants) > 0 && len(slots) == len(s.families()) { // one will do
 		notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Reason == NoAddress })
 		complete = true
 	}
@@ -287,32 +257,32 @@ func (l *look) foreign(s *Service, a netip.Addr) string {
 	if s.Writer != "" {
 		by = fmt.Sprintf(" and was set by %.80q", s.Writer)
 	}
-	return fmt.Sprintf("%s is not in any pool (%s)%s: muster will not announce or replace it; add a range that contains it to network.loadBalancer.pools, or request another address with %s or %s", a, l.names(), by, AnnotationAddress, AnnotationPool)
+	return fmt.Sprintf("%s is not in any pool (%s)%s: muster will not announce or replace it; add a range that contains it to network.loadBalancer.pools, or request another address with %s or %s", a, l.index.names(), by, AnnotationAddress, AnnotationPool)
 }
 
 // give plans the claims and the status of a Service.
-func (l *look) give(s *Service, wants map[int]netip.Addr) {
+func (l *look) give(s *Service, wants map[slot]netip.Addr) {
 	g := Gift{Service: s}
 	addresses := []netip.Addr{}
-	for _, f := range s.families() {
-		a, there := wants[f]
+	for _, at := range l.wishes[s].slots(s) {
+		a, there := wants[at]
 		if !there {
 			continue
 		}
 		addresses = append(addresses, a)
-		if l.has[s.UID][f] != a {
+		if l.has[s.UID][at] != a {
 			l.use(s, a)
 		}
 		c, claimed := l.claims[a]
 		_, occupied := l.occupied[a]
 		switch {
-		case l.PoolOf(a) == nil || slices.Contains(c.Holders, s.UID) || !claimed && occupied:
+		case l.index.poolOf(a) == nil || l.held[holding{a, s.UID}] || !claimed && occupied:
 			continue
 		case !claimed:
 			c = Claim{Address: a, Parent: s.String()}
 		}
 		c.Holders = append(l.living(c), s.UID)
-		l.claims[a] = c
+		l.claims[a], l.held[holding{a, s.UID}] = c, true
 		g.Claims = append(g.Claims, c)
 	}
 	inOrder := func(list []netip.Addr) []netip.Addr {
@@ -326,13 +296,23 @@ func (l *look) give(s *Service, wants map[int]netip.Addr) {
 	}
 }
 
-// living are the holders of a claim that use its address.
+// living returns the holders of a claim that use its address, and forgets the others.
 func (l *look) living(c Claim) (holders []string) {
+	if l.pruned[c.Address] {
+		return c.Holders
+	}
 	for _, s := range l.users[c.Address] {
-		if slices.Contains(c.Holders, s.UID) {
+		if l.held[holding{c.Address, s.UID}] {
 			holders = append(holders, s.UID)
 		}
 	}
+	for _, uid := range c.Holders {
+		delete(l.held, holding{c.Address, uid})
+	}
+	for _, uid := range holders {
+		l.held[holding{c.Address, uid}] = true
+	}
+	l.pruned[c.Address] = true
 	return holders
 }
 

@@ -28,7 +28,7 @@ func pool(name string, ranges ...string) cluster.Pool {
 func rules() Rules {
 	manual, retired := pool("manual", "10.0.1.0/30"), pool("retired", "10.0.2.0/30")
 	manual.Manual, retired.Retired = true, true
-	return Rules{Pools: []cluster.Pool{pool("public", "10.0.0.0/31", "2001:db8::/64"), manual, retired}}
+	return Rules{Pools: []cluster.Pool{pool("public", "10.0.0.2/31", "2001:db8::/64"), manual, retired}}
 }
 
 // service is one that was made so many minutes ago; its name is its UID.
@@ -112,61 +112,61 @@ func TestNext(t *testing.T) {
 		want     []string
 	}{
 		{"the older first, and no more than there are", nil, []Service{service("c", 1, nil), service("a", 3, nil), service("b", 2, nil)}, []string{
-			"a claims 10.0.0.0 [a] gets [10.0.0.0]", "b claims 10.0.0.1 [b] gets [10.0.0.1]", "c NoAddress: " + full,
+			"a claims 10.0.0.2 [a] gets [10.0.0.2]", "b claims 10.0.0.3 [b] gets [10.0.0.3]", "c NoAddress: " + full,
 		}},
-		{"what another assigned is taken over", nil, []Service{service("new", 9, nil), service("a", 3, has("10.0.0.0"))}, []string{
-			"new claims 10.0.0.1 [new] gets [10.0.0.1]", "a claims 10.0.0.0 [a]",
+		{"what another assigned is taken over", nil, []Service{service("new", 9, nil), service("a", 3, has("10.0.0.2"))}, []string{
+			"new claims 10.0.0.3 [new] gets [10.0.0.3]", "a claims 10.0.0.2 [a]",
 		}},
-		{"all is well", []Claim{claim("10.0.0.1", "a", "a")}, []Service{service("a", 3, has("10.0.0.1"))}, []string{}},
-		{"an assigner ended after its claim", []Claim{claim("10.0.0.1", "a", "a")}, []Service{service("b", 4, nil), service("a", 3, nil)}, []string{
-			"b claims 10.0.0.0 [b] gets [10.0.0.0]", "a gets [10.0.0.1]",
+		{"all is well", []Claim{claim("10.0.0.3", "a", "a")}, []Service{service("a", 3, has("10.0.0.3"))}, []string{}},
+		{"an assigner ended after its claim", []Claim{claim("10.0.0.3", "a", "a")}, []Service{service("b", 4, nil), service("a", 3, nil)}, []string{
+			"b claims 10.0.0.2 [b] gets [10.0.0.2]", "a gets [10.0.0.3]",
 		}},
-		{"two claims for one Service", []Claim{claim("10.0.0.0", "a", "a"), claim("10.0.0.1", "a", "a")}, []Service{service("a", 3, has("10.0.0.1"))}, []string{"rest 10.0.0.0"}},
-		{"a Service that is gone", []Claim{claim("10.0.0.0", "a", "a")}, []Service{service("b", 3, nil)}, []string{
-			"b claims 10.0.0.1 [b] gets [10.0.0.1]", "rest 10.0.0.0",
+		{"two claims for one Service", []Claim{claim("10.0.0.2", "a", "a"), claim("10.0.0.3", "a", "a")}, []Service{service("a", 3, has("10.0.0.3"))}, []string{"rest 10.0.0.2"}},
+		{"a Service that is gone", []Claim{claim("10.0.0.2", "a", "a")}, []Service{service("b", 3, nil)}, []string{
+			"b claims 10.0.0.3 [b] gets [10.0.0.3]", "rest 10.0.0.2",
 		}},
-		{"the same Service, made again", []Claim{claim("10.0.0.1", "a")}, []Service{service("a", 3, func(s *Service) { s.UID = "again" })}, []string{"a joins 10.0.0.1 [again] gets [10.0.0.1]"}},
-		{"one address for two: the older keeps it", nil, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.0 [a]", "b claims 10.0.0.1 [b] gets [10.0.0.1]", "b AddressTaken: 10.0.0.0 remains assigned to Service web/a" + alone,
+		{"the same Service, made again", []Claim{claim("10.0.0.3", "a")}, []Service{service("a", 3, func(s *Service) { s.UID = "again" })}, []string{"a joins 10.0.0.3 [again] gets [10.0.0.3]"}},
+		{"one address for two: the older keeps it", nil, []Service{service("b", 1, has("10.0.0.2")), service("a", 3, has("10.0.0.2"))}, []string{
+			"a claims 10.0.0.2 [a]", "b claims 10.0.0.3 [b] gets [10.0.0.3]", "b AddressTaken: 10.0.0.2 remains assigned to Service web/a" + alone,
 		}},
-		{"one address for two: who holds the claim keeps it", []Claim{claim("10.0.0.0", "b", "b")}, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.1 [a] gets [10.0.0.1]", "a AddressTaken: 10.0.0.0 remains assigned to Service web/b" + alone,
+		{"one address for two: who holds the claim keeps it", []Claim{claim("10.0.0.2", "b", "b")}, []Service{service("b", 1, has("10.0.0.2")), service("a", 3, has("10.0.0.2"))}, []string{
+			"a claims 10.0.0.3 [a] gets [10.0.0.3]", "a AddressTaken: 10.0.0.2 remains assigned to Service web/b" + alone,
 		}},
-		{"one address for two, and no other is free", []Claim{claim("10.0.0.1", "x")}, []Service{service("b", 1, has("10.0.0.0")), service("a", 3, has("10.0.0.0"))}, []string{
-			"a claims 10.0.0.0 [a]", "b gets []", "b AddressTaken: 10.0.0.0 remains assigned to Service web/a" + alone, "b NoAddress: " + full,
+		{"one address for two, and no other is free", []Claim{claim("10.0.0.3", "x")}, []Service{service("b", 1, has("10.0.0.2")), service("a", 3, has("10.0.0.2"))}, []string{
+			"a claims 10.0.0.2 [a]", "b gets []", "b AddressTaken: 10.0.0.2 remains assigned to Service web/a" + alone, "b NoAddress: " + full,
 		}},
-		{"another class", nil, []Service{service("a", 3, func(s *Service) { s.Class = "metallb.io/metallb"; has("10.0.0.0")(s) }), service("b", 1, nil)}, []string{"b claims 10.0.0.1 [b] gets [10.0.0.1]"}},
-		{"a Service that is being deleted", []Claim{claim("10.0.0.1", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.1"), func(s *Service) { s.Deleting = true })), service("b", 1, func(s *Service) { s.Deleting = true })}, []string{}},
+		{"another class", nil, []Service{service("a", 3, func(s *Service) { s.Class = "metallb.io/metallb"; has("10.0.0.2")(s) }), service("b", 1, nil)}, []string{"b claims 10.0.0.3 [b] gets [10.0.0.3]"}},
+		{"a Service that is being deleted", []Claim{claim("10.0.0.3", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.3"), func(s *Service) { s.Deleting = true })), service("b", 1, func(s *Service) { s.Deleting = true })}, []string{}},
 		{"an address of a retired pool stays", []Claim{claim("10.0.2.1", "a", "a")}, []Service{service("a", 3, has("10.0.2.1"))}, []string{}},
 		{"a pool by name, whose range was retired since", []Claim{claim("10.0.2.1", "a", "a")}, []Service{service("a", 3, both(has("10.0.2.1"), asks(AnnotationPool, "public")))}, []string{}},
-		{"the same, and another address by itself", []Claim{claim("10.0.2.1", "a", "a")}, []Service{service("a", 3, both(has("10.0.2.1"), asks(AnnotationPool, "public", AnnotationAddress, "10.0.0.1")))}, []string{
-			"a claims 10.0.0.1 [a] gets [10.0.0.1]",
+		{"the same, and another address by itself", []Claim{claim("10.0.2.1", "a", "a")}, []Service{service("a", 3, both(has("10.0.2.1"), asks(AnnotationPool, "public", AnnotationAddress, "10.0.0.3")))}, []string{
+			"a claims 10.0.0.3 [a] gets [10.0.0.3]",
 		}},
 		{"an address of no pool", nil, []Service{service("a", 3, both(has("192.0.2.1"), func(s *Service) { s.Writer = "controller" }))}, []string{
 			`a OtherController: 192.0.2.1 is not in any pool (public, manual, retired) and was set by "controller": muster will not announce or replace it; add a range that contains it to network.loadBalancer.pools, or request another address with muster.dev/address or muster.dev/pool`,
 		}},
 
-		{"both families", nil, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a claims 10.0.0.0 [a] claims 2001:db8::1 [a] gets [10.0.0.0 2001:db8::1]"}},
-		{"both are required, and one is there", []Claim{claim("10.0.0.0", "x"), claim("10.0.0.1", "x")}, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a NoAddress: " + full}},
-		{"both are preferred, and one is there", []Claim{claim("10.0.0.0", "x"), claim("10.0.0.1", "x")}, []Service{service("a", 3, dual("PreferDualStack"))}, []string{"a claims 2001:db8::1 [a] gets [2001:db8::1]"}},
-		{"the second family later", []Claim{claim("2001:db8::1", "a", "a")}, []Service{service("a", 3, both(dual("PreferDualStack"), has("2001:db8::1")))}, []string{"a claims 10.0.0.0 [a] gets [10.0.0.0 2001:db8::1]"}},
-		{"in another order", nil, []Service{service("a", 3, both(dual("PreferDualStack"), has("2001:db8::1", "10.0.0.0")))}, []string{"a claims 10.0.0.0 [a] claims 2001:db8::1 [a]"}},
-		{"a family less", []Claim{claim("10.0.0.0", "a", "a"), claim("2001:db8::1", "a", "a")}, []Service{service("a", 3, has("10.0.0.0", "2001:db8::1"))}, []string{"a gets [10.0.0.0]", "rest 2001:db8::1"}},
+		{"both families", nil, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a claims 10.0.0.2 [a] claims 2001:db8::1 [a] gets [10.0.0.2 2001:db8::1]"}},
+		{"both are required, and one is there", []Claim{claim("10.0.0.2", "x"), claim("10.0.0.3", "x")}, []Service{service("a", 3, dual("RequireDualStack"))}, []string{"a NoAddress: " + full}},
+		{"both are preferred, and one is there", []Claim{claim("10.0.0.2", "x"), claim("10.0.0.3", "x")}, []Service{service("a", 3, dual("PreferDualStack"))}, []string{"a claims 2001:db8::1 [a] gets [2001:db8::1]"}},
+		{"the second family later", []Claim{claim("2001:db8::1", "a", "a")}, []Service{service("a", 3, both(dual("PreferDualStack"), has("2001:db8::1")))}, []string{"a claims 10.0.0.2 [a] gets [10.0.0.2 2001:db8::1]"}},
+		{"in another order", nil, []Service{service("a", 3, both(dual("PreferDualStack"), has("2001:db8::1", "10.0.0.2")))}, []string{"a claims 10.0.0.2 [a] claims 2001:db8::1 [a]"}},
+		{"a family less", []Claim{claim("10.0.0.2", "a", "a"), claim("2001:db8::1", "a", "a")}, []Service{service("a", 3, has("10.0.0.2", "2001:db8::1"))}, []string{"a gets [10.0.0.2]", "rest 2001:db8::1"}},
 
 		{"an address", nil, []Service{service("a", 3, asks(AnnotationAddress, "10.0.1.2"))}, []string{"a claims 10.0.1.2 [a] gets [10.0.1.2]"}},
-		{"one of each family", nil, []Service{service("a", 3, both(dual("PreferDualStack"), asks("metallb.io/loadBalancerIPs", "2001:db8::9, 10.0.0.1")))}, []string{"a claims 10.0.0.1 [a] claims 2001:db8::9 [a] gets [10.0.0.1 2001:db8::9]"}},
-		{"another address than it has", []Claim{claim("10.0.0.0", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.0"), asks("kube-vip.io/loadbalancerIPs", "10.0.0.1")))}, []string{"a claims 10.0.0.1 [a] gets [10.0.0.1]"}},
-		{"an address that another has", []Claim{claim("10.0.0.0", "a", "a")}, []Service{service("a", 3, has("10.0.0.0")), service("b", 1, func(s *Service) { s.Wanted = "10.0.0.0" })}, []string{
-			"b AddressTaken: 10.0.0.0 belongs to Service web/a" + alone,
+		{"one of each family", nil, []Service{service("a", 3, both(dual("PreferDualStack"), asks("metallb.io/loadBalancerIPs", "2001:db8::9, 10.0.0.3")))}, []string{"a claims 10.0.0.3 [a] claims 2001:db8::9 [a] gets [10.0.0.3 2001:db8::9]"}},
+		{"another address than it has", []Claim{claim("10.0.0.2", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.2"), asks("kube-vip.io/loadbalancerIPs", "10.0.0.3")))}, []string{"a claims 10.0.0.3 [a] gets [10.0.0.3]"}},
+		{"an address that another has", []Claim{claim("10.0.0.2", "a", "a")}, []Service{service("a", 3, has("10.0.0.2")), service("b", 1, func(s *Service) { s.Wanted = "10.0.0.2" })}, []string{
+			"b AddressTaken: 10.0.0.2 belongs to Service web/a" + alone,
 		}},
-		{"an address that another had", []Claim{claim("10.0.0.0", "a")}, []Service{service("b", 1, asks("lbipam.cilium.io/ips", "10.0.0.0"))}, []string{
-			"b AddressTaken: 10.0.0.0 was recently released by Service web/a and becomes available after 5 minutes",
+		{"an address that another had", []Claim{claim("10.0.0.2", "a")}, []Service{service("b", 1, asks("lbipam.cilium.io/ips", "10.0.0.2"))}, []string{
+			"b AddressTaken: 10.0.0.2 was recently released by Service web/a and becomes available after 5 minutes",
 		}},
 		{"an address of a retired pool", nil, []Service{service("a", 3, asks(AnnotationAddress, "10.0.2.1"))}, []string{"a AddressRefused: 10.0.2.1 is in pool retired, which is retired"}},
-		{"an address of no pool is asked for, and what it has stays", []Claim{claim("10.0.0.0", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.0"), asks(AnnotationAddress, "192.0.2.1")))}, []string{
+		{"an address of no pool is asked for, and what it has stays", []Claim{claim("10.0.0.2", "a", "a")}, []Service{service("a", 3, both(has("10.0.0.2"), asks(AnnotationAddress, "192.0.2.1")))}, []string{
 			"a AddressRefused: 192.0.2.1 is not in any pool (public, manual, retired)",
 		}},
-		{"a pool", nil, []Service{service("a", 3, asks("metallb.universe.tf/address-pool", "manual"))}, []string{"a claims 10.0.1.0 [a] gets [10.0.1.0]"}},
+		{"a pool", nil, []Service{service("a", 3, asks("metallb.universe.tf/address-pool", "manual"))}, []string{"a claims 10.0.1.1 [a] gets [10.0.1.1]"}},
 		{"a pool that is retired", nil, []Service{service("a", 3, asks(AnnotationPool, "retired"))}, []string{"a NoAddress: no pool has an IPv4 address for this Service: retired is retired"}},
 		{"no such pool", nil, []Service{service("a", 3, asks(AnnotationPool, "pubic"))}, []string{`a NoAddress: pool "pubic" not found; available pools: public, manual, retired`}},
 		{"an address that is not in the pool", nil, []Service{service("a", 3, asks(AnnotationPool, "public", AnnotationAddress, "10.0.1.1"))}, []string{
@@ -189,18 +189,18 @@ func TestWishes(t *testing.T) {
 		make func(*Service)
 		want string // the error, or nothing
 	}{
-		{"the same in two ways", func(s *Service) { asks("metallb.io/loadBalancerIPs", " 10.0.0.1 ")(s); s.Wanted = "10.0.0.1" }, ""},
-		{"the field and an annotation", func(s *Service) { asks(AnnotationAddress, "10.0.0.1")(s); s.Wanted = "10.0.0.2" },
-			`spec.loadBalancerIP requests "10.0.0.2", but muster.dev/address requests "10.0.0.1": remove one of them`},
+		{"the same in two ways", func(s *Service) { asks("metallb.io/loadBalancerIPs", " 10.0.0.3 ")(s); s.Wanted = "10.0.0.3" }, ""},
+		{"the field and an annotation", func(s *Service) { asks(AnnotationAddress, "10.0.0.3")(s); s.Wanted = "10.0.0.4" },
+			`spec.loadBalancerIP requests "10.0.0.4", but muster.dev/address requests "10.0.0.3": remove one of them`},
 		{"two pools", asks(AnnotationPool, "a", "metallb.io/address-pool", "b"), `muster.dev/pool requests "a", but metallb.io/address-pool requests "b": remove one of them`},
-		{"two of one family", asks(AnnotationAddress, "10.0.0.1,10.0.0.2"), "muster.dev/address requests more than one IPv4 address; a Service can have only one per family"},
+		{"two of one family", asks(AnnotationAddress, "10.0.0.3,10.0.0.4"), "muster.dev/address requests more than one IPv4 address; it accepts only one per family"},
 		{"a family that it has not", asks(AnnotationAddress, "2001:db8::1"), "muster.dev/address requests 2001:db8::1, but the Service's spec.ipFamilies does not include IPv6"},
-		{"no address", asks(AnnotationAddress, "10.0.0.1/32"), `muster.dev/address has invalid value "10.0.0.1/32": expected an IP address, or one per family separated by a comma`},
-		{"IPv4 as IPv6", asks(AnnotationAddress, "::ffff:10.0.0.1"), `muster.dev/address has invalid value "::ffff:10.0.0.1": expected an IP address, or one per family separated by a comma`},
+		{"no address", asks(AnnotationAddress, "10.0.0.3/32"), `muster.dev/address has invalid value "10.0.0.3/32": expected an IP address, or one per family separated by a comma`},
+		{"IPv4 as IPv6", asks(AnnotationAddress, "::ffff:10.0.0.3"), `muster.dev/address has invalid value "::ffff:10.0.0.3": expected an IP address, or one per family separated by a comma`},
 	} {
 		s := service("a", 1, row.make)
 		got := ""
-		if _, err := wishOf(&s); err != nil {
+		if err := wishOf(&s).err; err != nil {
 			got = err.Error()
 		}
 		if got != row.want {
@@ -233,7 +233,13 @@ func TestSharing(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			s, other := service("a", 2, row.a), service("b", 1, row.b)
-			if got := apart(&other, &s); (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
+			pinned := []Service{s, other}
+			pinned[0].Wanted, pinned[1].Wanted = "10.0.0.3", "10.0.0.3"
+			got := ""
+			for _, n := range (&Assigner{Rules: rules()}).Next(noon, nil, pinned).Notes {
+				got += n.Text
+			}
+			if (got == "") != (row.want == "") || !strings.Contains(got, row.want) {
 				t.Errorf("%q, want %q", got, row.want)
 			}
 			a := Assigner{Rules: rules()}
@@ -269,24 +275,24 @@ func TestLimit(t *testing.T) {
 // TestRest: a freed address is given to others after five minutes, and the one that was
 // freed first goes first.
 func TestRest(t *testing.T) {
-	a := Assigner{Rules: Rules{Pools: []cluster.Pool{pool("a", "10.0.0.0/31")}}}
-	first, second := claim("10.0.0.1", "x"), claim("10.0.0.0", "y")
+	a := Assigner{Rules: Rules{Pools: []cluster.Pool{pool("a", "10.0.0.2/31")}}}
+	first, second := claim("10.0.0.3", "x"), claim("10.0.0.2", "y")
 	if p := a.Next(noon, []Claim{first}, nil); len(p.Release) != 0 || p.Again != rest {
 		t.Errorf("at once: %v, again after %s", told(p), p.Again)
 	}
 	if p := a.Next(noon.Add(time.Minute), []Claim{first, second}, nil); len(p.Release) != 0 || p.Again != rest-time.Minute {
 		t.Errorf("after a minute: %v, again after %s", told(p), p.Again)
 	}
-	if diff := cmp.Diff([]string{"release 10.0.0.1"}, told(a.Next(noon.Add(rest), []Claim{first, second}, nil))); diff != "" {
+	if diff := cmp.Diff([]string{"release 10.0.0.3"}, told(a.Next(noon.Add(rest), []Claim{first, second}, nil))); diff != "" {
 		t.Errorf("after five minutes (-want +got)\n%s", diff)
 	}
 	if p := a.Next(noon.Add(rest+time.Second), []Claim{first, second}, nil); len(told(p)) != 0 {
 		t.Errorf("a finalizer keeps it, and it is released again at once: %v", told(p))
 	}
-	if diff := cmp.Diff([]string{"release 10.0.0.0"}, told(a.Next(noon.Add(rest+time.Minute), []Claim{second}, nil))); diff != "" {
+	if diff := cmp.Diff([]string{"release 10.0.0.2"}, told(a.Next(noon.Add(rest+time.Minute), []Claim{second}, nil))); diff != "" {
 		t.Errorf("after six minutes (-want +got)\n%s", diff)
 	}
-	if diff := cmp.Diff([]string{"new claims 10.0.0.1 [new] gets [10.0.0.1]"}, told(a.Next(noon.Add(rest+2*time.Minute), nil, []Service{service("new", 0, nil)}))); diff != "" {
+	if diff := cmp.Diff([]string{"new claims 10.0.0.3 [new] gets [10.0.0.3]"}, told(a.Next(noon.Add(rest+2*time.Minute), nil, []Service{service("new", 0, nil)}))); diff != "" {
 		t.Errorf("the next Service (-want +got)\n%s", diff)
 	}
 	// Who takes a claim up again begins a new rest when it goes.
@@ -300,11 +306,11 @@ func TestRest(t *testing.T) {
 
 // TestOccupied: an address whose object somebody else made is passed over for a while.
 func TestOccupied(t *testing.T) {
-	a := Assigner{Rules: Rules{Pools: []cluster.Pool{pool("a", "10.0.0.0/31")}}}
-	a.Occupied(noon, ip("10.0.0.0"))
-	for after, want := range map[time.Duration]string{0: "10.0.0.1", time.Hour: "10.0.0.0"} {
+	a := Assigner{Rules: Rules{Pools: []cluster.Pool{pool("a", "10.0.0.2/31")}}}
+	a.Occupied(noon, ip("10.0.0.2"))
+	for after, want := range map[time.Duration]string{0: "10.0.0.3", time.Hour: "10.0.0.2"} {
 		b := a
-		b.occupied = map[netip.Addr]time.Time{ip("10.0.0.0"): noon}
+		b.occupied = map[netip.Addr]time.Time{ip("10.0.0.2"): noon}
 		if diff := cmp.Diff([]string{"s claims " + want + " [s] gets [" + want + "]"}, told(b.Next(noon.Add(after), nil, []Service{service("s", 1, nil)}))); diff != "" {
 			t.Errorf("after %s (-want +got)\n%s", after, diff)
 		}
@@ -314,12 +320,12 @@ func TestOccupied(t *testing.T) {
 // TestOccupiedAddressOfAService: what stands in a status stays there without a claim, and is
 // not claimed again and again.
 func TestOccupiedAddressOfAService(t *testing.T) {
-	s := service("s", 1, has("10.0.0.0"))
+	s := service("s", 1, has("10.0.0.2"))
 	a := Assigner{Rules: rules()}
-	if diff := cmp.Diff([]string{"s claims 10.0.0.0 [s]"}, told(a.Next(noon, nil, []Service{s}))); diff != "" {
+	if diff := cmp.Diff([]string{"s claims 10.0.0.2 [s]"}, told(a.Next(noon, nil, []Service{s}))); diff != "" {
 		t.Errorf("-want +got\n%s", diff)
 	}
-	a.Occupied(noon, ip("10.0.0.0"))
+	a.Occupied(noon, ip("10.0.0.2"))
 	if p := a.Next(noon.Add(time.Second), nil, []Service{s}); len(told(p)) != 0 {
 		t.Errorf("at once again: %v", told(p))
 	}
@@ -330,8 +336,8 @@ func TestOccupiedAddressOfAService(t *testing.T) {
 func TestSharersOfAMistake(t *testing.T) {
 	for _, slips := range []string{"old", "new"} {
 		all := []Service{
-			service("old", 2, both(has("10.0.0.0"), asks(AnnotationShare, "k"))),
-			service("new", 1, both(has("10.0.0.0"), asks("metallb.io/allow-shared-ip", "k"), func(s *Service) { s.Ports = []Port{{"UDP", 53}} })),
+			service("old", 2, both(has("10.0.0.2"), asks(AnnotationShare, "k"))),
+			service("new", 1, both(has("10.0.0.2"), asks("metallb.io/allow-shared-ip", "k"), func(s *Service) { s.Ports = []Port{{"UDP", 53}} })),
 		}
 		for i := range all {
 			if all[i].Name == slips {
@@ -339,7 +345,7 @@ func TestSharersOfAMistake(t *testing.T) {
 			}
 		}
 		a := Assigner{Rules: rules()}
-		p := a.Next(noon, []Claim{claim("10.0.0.0", "old", "old", "new")}, all)
+		p := a.Next(noon, []Claim{claim("10.0.0.2", "old", "old", "new")}, all)
 		if len(p.Gifts) != 0 || len(p.Notes) != 1 || p.Notes[0].Service.Name != slips || p.Notes[0].Reason != AddressRefused {
 			t.Errorf("%s has the mistake: %v", slips, told(p))
 		}
@@ -349,9 +355,9 @@ func TestSharersOfAMistake(t *testing.T) {
 // TestContest: after three changes by somebody else within a minute muster gives way, and
 // names who it was.
 func TestContest(t *testing.T) {
-	mine := service("a", 3, both(has("10.0.0.0"), func(s *Service) { s.Writer = Writer }))
+	mine := service("a", 3, both(has("10.0.0.2"), func(s *Service) { s.Writer = Writer }))
 	theirs := service("a", 3, func(s *Service) { s.Writer = "metallb-controller" })
-	claims := []Claim{claim("10.0.0.0", "a", "a")}
+	claims := []Claim{claim("10.0.0.2", "a", "a")}
 	for _, row := range []struct {
 		every time.Duration
 		times int
@@ -382,8 +388,8 @@ func TestContest(t *testing.T) {
 func TestStranded(t *testing.T) {
 	next := rules()
 	next.Pools = next.Pools[1:]
-	all := []Service{service("a", 1, has("10.0.0.0")), service("b", 1, has("10.0.1.0")), service("c", 1, has("192.0.2.1"))}
-	if diff := cmp.Diff([]string{"web/a (10.0.0.0)"}, rules().Stranded(next, all)); diff != "" {
+	all := []Service{service("a", 1, has("10.0.0.2")), service("b", 1, has("10.0.1.0")), service("c", 1, has("192.0.2.1"))}
+	if diff := cmp.Diff([]string{"web/a (10.0.0.2)"}, rules().Stranded(next, all)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 }

@@ -86,7 +86,7 @@ func (c *Contest) contested(now time.Time, s *Service) (left time.Duration, n No
 	}
 	if its[len(its)-1].by == Writer {
 		return left, Note{s, OtherController, "control planes keep overwriting this Service's address, so muster will not update it for 10 minutes: " +
-			"the control planes are using different spec revisions; run bootstrap status to see which one is behind and why"}
+			"the control planes are using different spec revisions or agent versions; run bootstrap status to see which one is behind and why"}
 	}
 	by := "another controller"
 	for _, l := range its {

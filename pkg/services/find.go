@@ -2,74 +2,62 @@ package services
 
 import (
 	"fmt"
-	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 )
 
-// find looks for an address of a family for a Service. Without one it returns the reason
+// find looks for an address for one of a Service's slots. Without one it returns the reason
 // of a note, and its text.
-func (l *look) find(s *Service, w wish, family int) (a netip.Addr, reason, why string) {
-	if asked, given := w.addresses[family]; given {
-		reason, why = l.asked(s, w, asked)
-		return asked, reason, why
+func (l *look) find(s *Service, w *wish, at slot) (a netip.Addr, reason, why string) {
+	family := at.family
+	if asked := w.addresses[family]; len(asked) > 0 {
+		reason, why = l.asked(s, w, asked[at.index])
+		return asked[at.index], reason, why
 	}
-	ranges, names, err := l.open(w, family)
-	if err != nil {
-		return a, NoAddress, err.Error()
+	free := l.supplyFor(w, family)
+	if free.err != nil {
+		return a, NoAddress, free.err.Error()
 	}
-	if a, found := l.known(s, w, family, ranges); found {
+	if a, there := l.former[offer{s.String(), family}]; there && len(l.users[a]) == 0 && l.offers(w, a) && !l.full(family) {
+		return a, "", ""
+	}
+	if a, found := l.shared(s, w, family); found {
 		return a, "", ""
 	}
 	if l.full(family) {
 		return a, NoAddress, l.limitText(family)
 	}
-	pools := strings.Join(names, ", ")
-	var found bool
-	if !l.empty[offer{pools, family}] { // which it stays: nothing is freed in a look
-		a, found = longestUnused(ranges, l.taken, l.used)
-	}
+	a, found := free.peek(l.taken, l.used)
 	if !found {
-		l.empty[offer{pools, family}] = true
-		return a, NoAddress, fmt.Sprintf("no free IPv%d address in pool %s (released addresses are held for 5 minutes); the Service will get the next free address", family, pools)
+		return a, NoAddress, fmt.Sprintf("no free IPv%d address in pool %s (released addresses are held for 5 minutes); the Service will get the next free address", family, free.pools)
 	}
 	return a, "", ""
 }
 
-// known finds an address that is not free, and yet can be the Service's: that of the
-// former Service of its name, or of one with which it shares.
-func (l *look) known(s *Service, w wish, family int, ranges []netip.Prefix) (netip.Addr, bool) {
-	open := func(a netip.Addr) bool {
-		return slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })
+// allows reports whether a Service's request lets it keep an address. An address in a retired pool stays
+// whichever pool the Service names, because that pool usually had the range before.
+func (l *look) allows(w *wish, a netip.Addr) bool {
+	family := familyOf(a)
+	if _, requested := w.slotOf(a); !requested && len(w.addresses[family]) > 0 {
+		return false
 	}
-	if a, there := l.former[offer{s.String(), family}]; there && len(l.users[a]) == 0 && open(a) && !l.full(family) {
-		return a, true
-	}
-	if w.share == "" {
-		return netip.Addr{}, false
-	}
-	for _, a := range slices.SortedFunc(maps.Keys(l.users), netip.Addr.Compare) {
-		if open(a) && len(l.users[a]) > 0 && !slices.ContainsFunc(l.users[a], func(other *Service) bool { return !l.isOurs(other) || apart(s, other) != "" }) {
-			return a, true
-		}
-	}
-	return netip.Addr{}, false
+	p := l.index.poolOf(a)
+	return p != nil && (!w.requestsPool(family) || p.Retired || l.offers(w, a))
 }
 
 // asked says why a Service cannot have the address that it asks for; no reason: it can.
-func (l *look) asked(s *Service, w wish, a netip.Addr) (reason, why string) {
-	p := l.PoolOf(a)
+func (l *look) asked(s *Service, w *wish, a netip.Addr) (reason, why string) {
+	p := l.index.poolOf(a)
 	switch {
 	case p == nil:
-		return AddressRefused, fmt.Sprintf("%s is not in any pool (%s)", a, l.names())
-	case w.pool != "" && w.pool != p.Name:
+		return AddressRefused, fmt.Sprintf("%s is not in any pool (%s)", a, l.index.names())
+	case w.pool != "" && !strings.EqualFold(w.pool, p.Name):
 		return AddressRefused, fmt.Sprintf("%s is in pool %s, but the Service requests pool %.80q", a, p.Name, w.pool)
 	case p.Retired:
 		return AddressRefused, fmt.Sprintf("%s is in pool %s, which is retired", a, p.Name)
 	}
-	for _, other := range l.users[a] {
-		if why := apart(s, other); why != "" {
+	for _, t := range []*tenants{l.strangers[a], l.tenants[a]} {
+		if other, why := t.obstacle(s, w, a); other != nil {
 			return AddressTaken, fmt.Sprintf("%s belongs to Service %s, %s", a, other, why)
 		}
 	}

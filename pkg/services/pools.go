@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 )
@@ -32,7 +32,7 @@ func RulesOf(network cluster.Network, platform string) Rules {
 // PoolOf is the pool that has an address, nil when none has it.
 func (r Rules) PoolOf(a netip.Addr) *cluster.Pool {
 	for i, p := range r.Pools {
-		if holds(p, a) {
+		if slices.ContainsFunc(p.Addresses, func(r netip.Prefix) bool { return r.Contains(a) }) {
 			return &r.Pools[i]
 		}
 	}
@@ -41,9 +41,10 @@ func (r Rules) PoolOf(a netip.Addr) *cluster.Pool {
 
 // Stranded are the Services whose addresses are in pools now and in none by other rules.
 func (r Rules) Stranded(next Rules, all []Service) (texts []string) {
+	was, is := indexPools(r.Pools), indexPools(next.Pools)
 	for _, s := range all {
 		for _, a := range s.Addresses {
-			if s.Ours(r.OnlyOwn) && r.PoolOf(a) != nil && next.PoolOf(a) == nil {
+			if s.Ours(r.OnlyOwn) && was.poolOf(a) != nil && is.poolOf(a) == nil {
 				texts = append(texts, fmt.Sprintf("%s (%s)", &s, a))
 			}
 		}
@@ -51,76 +52,136 @@ func (r Rules) Stranded(next Rules, all []Service) (texts []string) {
 	return texts
 }
 
-// allows says whether a Service may keep an address, by what it asks for. One of a retired
-// pool stays whatever pool the Service names: as a rule it got it when that had the range.
-func (r Rules) allows(w wish, a netip.Addr) bool {
-	if asked, given := w.addresses[familyOf(a)]; given && asked != a {
-		return false
-	}
-	if w.pool == "" {
-		return true
-	}
-	p := r.PoolOf(a)
-	return p != nil && (p.Name == w.pool || p.Retired)
+// poolIndex finds pools by address, range or name without scanning all of them.
+type poolIndex struct {
+	pools   []cluster.Pool
+	byName  map[string]*cluster.Pool
+	byRange map[netip.Prefix]*cluster.Pool
+	ranges  []netip.Prefix // the keys of byRange, by first address
+	lengths []int          // the distinct prefix lengths of ranges
 }
 
-// open are the ranges of a family from which a Service may get an address that it does
-// not name, with the names of their pools.
-func (r Rules) open(w wish, family int) (ranges []netip.Prefix, names []string, err error) {
-	var closed []string
-	for _, p := range r.Pools {
-		if w.pool != "" && p.Name != w.pool {
-			continue
+func indexPools(pools []cluster.Pool) *poolIndex {
+	x := &poolIndex{pools: pools, byName: map[string]*cluster.Pool{}, byRange: map[netip.Prefix]*cluster.Pool{}}
+	for i := range pools {
+		p := &pools[i]
+		x.byName[strings.ToLower(p.Name)] = p
+		for _, r := range p.Addresses {
+			if r = r.Masked(); x.byRange[r] == nil {
+				x.byRange[r], x.ranges = p, append(x.ranges, r)
+			}
+			if !slices.Contains(x.lengths, r.Bits()) {
+				x.lengths = append(x.lengths, r.Bits())
+			}
 		}
-		its := slices.DeleteFunc(slices.Clone(p.Addresses), func(a netip.Prefix) bool { return familyOf(a.Addr()) != family })
-		switch {
-		case len(its) == 0:
+	}
+	slices.SortFunc(x.ranges, func(a, b netip.Prefix) int { return a.Addr().Compare(b.Addr()) })
+	return x
+}
+
+// rangeOf returns the range that contains a, or the zero Prefix. Validation ensures that ranges do not overlap.
+func (x *poolIndex) rangeOf(a netip.Addr) netip.Prefix {
+	for _, bits := range x.lengths {
+		if r, err := a.Prefix(bits); err == nil && x.byRange[r] != nil {
+			return r
+		}
+	}
+	return netip.Prefix{}
+}
+
+// poolOf returns the pool that contains a, or nil.
+func (x *poolIndex) poolOf(a netip.Addr) *cluster.Pool { return x.byRange[x.rangeOf(a)] }
+
+// resolve returns the ranges that an entry of Calico's pool lists selects. An entry is a pool's name, a CIDR,
+// or NAME-N, which is what `bootstrap net render` calls the Nth range of a pool in Calico.
+func (x *poolIndex) resolve(entry string) []netip.Prefix {
+	if p := x.byName[entry]; p != nil {
+		return p.Addresses
+	}
+	if cidr, err := netip.ParsePrefix(entry); err == nil {
+		cidr = cidr.Masked()
+		if r := x.rangeOf(cidr.Addr()); r.IsValid() && r.Bits() <= cidr.Bits() {
+			return []netip.Prefix{cidr}
+		}
+		from, _ := slices.BinarySearchFunc(x.ranges, cidr.Addr(), func(r netip.Prefix, a netip.Addr) int { return r.Addr().Compare(a) })
+		to := from
+		for to < len(x.ranges) && cidr.Contains(x.ranges[to].Addr()) {
+			to++
+		}
+		return x.ranges[from:to]
+	}
+	if i := strings.LastIndexByte(entry, '-'); i > 0 {
+		n, _ := strconv.Atoi(entry[i+1:])
+		if p := x.byName[entry[:i]]; p != nil && len(p.Addresses) > 1 && 1 <= n && n <= len(p.Addresses) {
+			return p.Addresses[n-1 : n]
+		}
+	}
+	return nil
+}
+
+// eligible returns the ranges of a family from which a Service can get an address that it does not name.
+func (x *poolIndex) eligible(w *wish, family int) (ranges []netip.Prefix, err error) {
+	notFound := func(name string) error {
+		return fmt.Errorf("pool %.80q not found; available pools: %s", name, x.names())
+	}
+	var all []netip.Prefix
+	switch {
+	case w.pool != "":
+		if x.byName[w.pool] == nil {
+			return nil, notFound(w.pool)
+		}
+		all = x.byName[w.pool].Addresses
+	case w.requestsPool(family):
+		// One unknown entry fails the list, as in Calico: the Service's address may be from that pool.
+		for _, entry := range w.pools[family] {
+			selected := x.resolve(entry)
+			if len(selected) == 0 {
+				return nil, notFound(entry)
+			}
+			all = append(all, selected...)
+		}
+	default:
+		for _, p := range x.pools {
+			all = append(all, p.Addresses...)
+		}
+	}
+	var closed []string
+	for _, r := range all {
+		switch p := x.poolOf(r.Addr()); {
+		case familyOf(r.Addr()) != family:
 		case p.Retired:
 			closed = append(closed, p.Name+" is retired")
-		case p.Manual && w.pool == "":
+		case p.Manual && !w.requestsPool(family):
 			closed = append(closed, p.Name+" is reserved for Services that request it with "+AnnotationPool)
 		default:
-			ranges, names = append(ranges, its...), append(names, p.Name)
+			ranges = append(ranges, r.Masked())
 		}
 	}
 	switch {
 	case len(ranges) > 0:
-		return ranges, names, nil
+		return ranges, nil
 	case len(closed) > 0:
-		return nil, nil, fmt.Errorf("no pool has an IPv%d address for this Service: %s", family, strings.Join(closed, ", "))
-	case w.pool != "" && !slices.ContainsFunc(r.Pools, func(p cluster.Pool) bool { return p.Name == w.pool }):
-		return nil, nil, fmt.Errorf("pool %.80q not found; available pools: %s", w.pool, r.names())
-	case w.pool != "":
-		return nil, nil, fmt.Errorf("pool %s has no IPv%d addresses", w.pool, family)
+		return nil, fmt.Errorf("no pool has an IPv%d address for this Service: %s", family, shortList(slices.Compact(closed)))
+	case w.requestsPool(family):
+		return nil, fmt.Errorf("pool %.80s has no IPv%d addresses", w.pool+strings.Join(w.pools[family], ", "), family)
 	}
-	return nil, nil, fmt.Errorf("no pool has IPv%d addresses", family)
+	return nil, fmt.Errorf("no pool has IPv%d addresses", family)
 }
 
-func (r Rules) names() string {
+// maxListed is the number of pools that an event names.
+const maxListed = 10
+
+func (x *poolIndex) names() string {
 	var names []string
-	for _, p := range r.Pools {
+	for _, p := range x.pools[:min(len(x.pools), maxListed+1)] {
 		names = append(names, p.Name)
 	}
-	return strings.Join(names, ", ")
+	return shortList(names)
 }
 
-// longestUnused finds the address that is free for the longest time: the first that was
-// not in use since anybody remembers, else the one whose use ended first. The first one of
-// an IPv6 range is left out, as it belongs to all routers there (RFC 4291, 2.6.1).
-func longestUnused(ranges []netip.Prefix, taken func(netip.Addr) bool, used map[netip.Addr]time.Time) (best netip.Addr, found bool) {
-	for _, p := range ranges {
-		for a := p.Masked().Addr(); p.Contains(a); a = a.Next() {
-			if taken(a) || a.Is6() && a == p.Addr() && !p.IsSingleIP() {
-				continue
-			}
-			ended, wasUsed := used[a]
-			if !wasUsed {
-				return a, true
-			}
-			if !found || ended.Before(used[best]) {
-				best, found = a, true
-			}
-		}
+func shortList(items []string) string {
+	if len(items) > maxListed {
+		return strings.Join(items[:maxListed], ", ") + " and others"
 	}
-	return best, found
+	return strings.Join(items, ", ")
 }

@@ -29,7 +29,7 @@ type Service struct {
 	Ports                         []Port
 	Selector                      map[string]string
 	Wanted                        string            // spec.loadBalancerIP
-	Annotations                   map[string]string // those that ask for an address only
+	Annotations                   map[string]string // only those that are meant for a load balancer
 	Addresses                     []netip.Addr      // status.loadBalancer.ingress
 	Writer                        string            // who wrote Addresses, by metadata.managedFields
 	Deleting                      bool
@@ -140,8 +140,8 @@ func (s *Service) UnmarshalJSON(b []byte) error {
 		}
 		s.Ports = append(s.Ports, Port{p.Protocol, p.Port})
 	}
-	for _, key := range asking {
-		if value, there := m.Annotations[key]; there {
+	for key, value := range m.Annotations {
+		if known(key) || suspect(key) {
 			if s.Annotations == nil {
 				s.Annotations = map[string]string{}
 			}

@@ -9,15 +9,14 @@ import (
 
 // terms are what decides with whom a Service can share an address.
 type terms struct {
-	share    string
+	share    sharing
 	local    bool
 	selector map[string]string
 	ports    []Port
 }
 
-func termsOf(s *Service) terms {
-	share, _ := shareOf(s)
-	return terms{share, s.Local, s.Selector, s.Ports}
+func (l *look) termsOf(s *Service) terms {
+	return terms{l.wishes[s].sharing, s.Local, s.Selector, s.Ports}
 }
 
 // changedLast are our Services in the order in which they keep their addresses: who changed
@@ -36,18 +35,18 @@ func (l *look) changedLast() []*Service {
 
 // changed says whether a Service is known to have changed since it last fitted together with
 // those that have its address.
-func (a *Assigner) changed(s *Service) bool {
-	was, known := a.fitted[s.UID]
+func (l *look) changed(s *Service) bool {
+	was, known := l.fitted[s.UID]
 	if !known {
 		return false
 	}
-	is := termsOf(s)
+	is := l.termsOf(s)
 	return was.share != is.share || was.local != is.local || !maps.Equal(was.selector, is.selector) || !slices.Equal(was.ports, is.ports)
 }
 
 // part notes that a Service has an address in its status that stays with another one.
-func (l *look) part(s, other *Service, address netip.Addr) {
-	l.lost[s.UID] = Note{s, AddressTaken, fmt.Sprintf("%s remains assigned to Service %s, %s", address, other, apart(s, other))}
+func (l *look) part(s, other *Service, address netip.Addr, why string) {
+	l.lost[s.UID] = Note{s, AddressTaken, fmt.Sprintf("%s remains assigned to Service %s, %s", address, other, why)}
 	l.parted = append(l.parted, s.UID, other.UID)
 }
 
@@ -58,7 +57,7 @@ func (l *look) remember() {
 	for _, users := range l.users {
 		for _, s := range users {
 			if len(users) > 1 {
-				fitted[s.UID] = termsOf(s)
+				fitted[s.UID] = l.termsOf(s)
 			}
 		}
 	}

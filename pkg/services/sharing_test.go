@@ -19,19 +19,19 @@ func TestSharersPart(t *testing.T) {
 		known    bool           // the assigner saw them before
 		want     []string
 	}{
-		{"the older changes its policy", local, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new" + policy}},
-		{"the younger changes its policy", nil, local, true, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 remains assigned to Service web/old" + policy}},
-		{"the older takes a port of the other", port, nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new, which also uses port 53/UDP"}},
-		{"the older stops to share", asks(), nil, true, []string{"old claims 10.0.0.1 [old] gets [10.0.0.1]", "old AddressTaken: 10.0.0.0 remains assigned to Service web/new, and only Services with the same value for muster.dev/share can share an address"}},
-		{"nobody knows who changed", local, nil, false, []string{"new claims 10.0.0.1 [new] gets [10.0.0.1]", "new AddressTaken: 10.0.0.0 remains assigned to Service web/old" + policy}},
+		{"the older changes its policy", local, nil, true, []string{"old claims 10.0.0.3 [old] gets [10.0.0.3]", "old AddressTaken: 10.0.0.2 remains assigned to Service web/new" + policy}},
+		{"the younger changes its policy", nil, local, true, []string{"new claims 10.0.0.3 [new] gets [10.0.0.3]", "new AddressTaken: 10.0.0.2 remains assigned to Service web/old" + policy}},
+		{"the older takes a port of the other", port, nil, true, []string{"old claims 10.0.0.3 [old] gets [10.0.0.3]", "old AddressTaken: 10.0.0.2 remains assigned to Service web/new, which also uses port 53/UDP"}},
+		{"the older stops to share", asks(), nil, true, []string{"old claims 10.0.0.3 [old] gets [10.0.0.3]", "old AddressTaken: 10.0.0.2 remains assigned to Service web/new, and only Services with the same value for muster.dev/share can share an address"}},
+		{"nobody knows who changed", local, nil, false, []string{"new claims 10.0.0.3 [new] gets [10.0.0.3]", "new AddressTaken: 10.0.0.2 remains assigned to Service web/old" + policy}},
 		{"both change, and fit", local, local, true, []string{}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			sharers := func() []Service {
-				share := both(has("10.0.0.0"), asks(AnnotationShare, "k"))
+				share := both(has("10.0.0.2"), asks(AnnotationShare, "k"))
 				return []Service{service("old", 2, share), service("new", 1, both(share, func(s *Service) { s.Ports = []Port{{"UDP", 53}} }))}
 			}
-			a, claims := Assigner{Rules: rules()}, []Claim{claim("10.0.0.0", "old", "old", "new")}
+			a, claims := Assigner{Rules: rules()}, []Claim{claim("10.0.0.2", "old", "old", "new")}
 			if row.known {
 				if p := a.Next(noon, claims, sharers()); len(told(p)) > 0 {
 					t.Fatalf("before: %v", told(p))

@@ -13,12 +13,14 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/servingcerts"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -56,6 +58,9 @@ type Machine struct {
 	Settle func(d device.Device) (Settled, error)
 	// Connect opens the connections to peers, which require that identity.
 	Connect func(ctx context.Context, self Self, server *Server) (Fabric, error)
+	// AdminAPI connects to this control plane's API server as an administrator. It may be nil, which
+	// disables the approval of kubelet serving certificates.
+	AdminAPI func() (*kubeapi.API, error)
 }
 
 // Agent is one run of the agent. Each feature is a package under internal/.
@@ -73,6 +78,7 @@ type Agent struct {
 	formation  formation.Components
 	upkeep     upkeep.Components
 	restore    etcdrestore.Components
+	serving    *servingcerts.Service
 	status     status.Components
 }
 
@@ -118,6 +124,7 @@ func New(m Machine) *Agent {
 		Restorer: host.Restorer, Etcd: host.Etcd, Journal: m.Journal, Encryption: m.Encryption, Revisions: m.Revisions,
 		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install,
 	})
+	a.serving = servingcerts.New(s, servingcerts.Deps{AdminAPI: m.AdminAPI})
 	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
 		Speaker: a.routing.Announcer, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,

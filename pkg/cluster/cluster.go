@@ -254,7 +254,8 @@ type Kubernetes struct {
 	Audit        Audit           `yaml:"audit,omitempty"`
 	OIDC         OIDC            `yaml:"oidc,omitempty"`
 	// Kubelet holds settings to merge into the KubeletConfiguration. They are not validated, and
-	// `userdata check` warns about each key.
+	// `userdata check` warns about each key except `serverTLSBootstrap`. If that is true, muster
+	// approves the kubelets' serving certificates.
 	Kubelet map[string]any `yaml:"kubelet,omitempty"`
 	// KubeProxy holds settings to merge into the KubeProxyConfiguration. They are not validated,
 	// and `userdata check` warns about each key.

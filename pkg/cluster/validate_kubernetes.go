@@ -173,6 +173,9 @@ func (v *validator) passedOn() {
 				v.errorf(at+m.key+"."+key, "remove it", "is set by muster")
 				continue
 			}
+			if _, isBool := m.values[key].(bool); isBool && m.key == "kubelet" && key == "serverTLSBootstrap" {
+				continue // the agent approves the kubelets' requests
+			}
 			v.warnf(at+m.key+"."+key, unchecked, "is passed to %s without validation", m.kind)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/kubeadm"
-	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/loadbalancer"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/services"
@@ -22,14 +20,7 @@ type assigner struct {
 }
 
 func newAssigner(network cluster.Network, log *slog.Logger) assigner {
-	open := func() (*kubeapi.API, error) {
-		admin, err := kubeadm.OpenAdmin("/")
-		if err != nil {
-			return nil, err
-		}
-		return admin.API, nil
-	}
-	return assigner{network: network, kubernetes: &loadbalancer.Kubernetes{Open: open, Now: time.Now}, log: log}
+	return assigner{network: network, kubernetes: &loadbalancer.Kubernetes{Open: openAdminAPI, Now: time.Now}, log: log}
 }
 
 func (a assigner) Run(ctx context.Context, self bootstrap.Self, report func(member.AssigningStatus)) {

@@ -52,6 +52,15 @@ func final(err error) error {
 	return err
 }
 
+// openAdminAPI connects to this control plane's API server with admin.conf.
+func openAdminAPI() (*kubeapi.API, error) {
+	admin, err := kubeadm.OpenAdmin("/")
+	if err != nil {
+		return nil, err
+	}
+	return admin.API, nil
+}
+
 // newCertificates are Kubernetes' own on this server.
 func newCertificates(units *systemd.Manager) *kubeadm.Certificates {
 	return &kubeadm.Certificates{

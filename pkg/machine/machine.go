@@ -82,6 +82,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Revisions:    revised,
 		Program:      newProgram(c, have, units),
 		Outward:      events.For(c.Spec, log),
+		AdminAPI:     openAdminAPI,
 		Settle:       func(d device.Device) (bootstrap.Settled, error) { return id.settle(d) },
 		Connect: func(ctx context.Context, self bootstrap.Self, server *bootstrap.Server) (bootstrap.Fabric, error) {
 			_, fabric, err := connect(ctx, layout.PKI, layout.Revoked, c, have, restores, log, self, server)

@@ -38,6 +38,9 @@ type Status struct {
 	Agent AgentStatus `json:"agent,omitzero"`
 	// Certificates are Kubernetes' own on this server.
 	Certificates CertificateStatus `json:"certificates,omitzero"`
+	// MetadataAddresses are the server's addresses in its platform metadata. They are set only with
+	// serverTLSBootstrap, for the control planes that approve its serving certificate.
+	MetadataAddresses []netip.Addr `json:"metadataAddresses,omitempty"`
 	// Assigning is there on control planes with network.bgp.services: builtin.
 	Assigning *AssigningStatus `json:"assigning,omitempty"`
 	// Upkeep is which Kubernetes it runs, and what it has to do in its turn.

@@ -250,12 +250,29 @@ func localRows() []row {
 		{"certificates", "warn certificates", "peer.crt expires on", given(certificate("apiserver.crt", 400), certificate("etcd/peer.crt", 2))},
 		{"certificates", "fail certificates", "peer.crt expired on", given(certificate("etcd/peer.crt", -1))},
 		{"certificates", "fail certificate-invalid", "apiserver.crt does not contain a certificate", given(file(layout.KubernetesPKI+"/apiserver.crt", ""))}, // as after a power loss
+		{"certificates", "ok", "earliest expiry", given(serverTLSBootstrap, servingCertificate(400))},
+		{"certificates", "skipped", "not a node", given(serverTLSBootstrap, role(member.NoRole))},
+		{"certificates", "warn serving-certificate", "has no serving certificate", given(serverTLSBootstrap, certificate("apiserver.crt", 400))},
+		{"certificates", "warn serving-certificate", "kubelet-server-current.pem expires on", given(serverTLSBootstrap, servingCertificate(2))},
+		{"certificates", "warn serving-certificate", "kubectl describe csr", given(serverTLSBootstrap, servingCertificate(-1))},
 		{"ca-certificates", "ok", "earliest expiry", given(certificate("ca.crt", 400))},
 		{"ca-certificates", "fail ca-certificates", "bootstrap rotate ca", given(certificate("ca.crt", -1))},
 		{"snapshot", "ok", "0s old", nil},
 		{"snapshot", "warn snapshot-old", "bootstrap snapshot", given(own(func(s *member.Status) { s.Snapshots = member.SnapshotStatus{} }))},
 		{"snapshot", "warn snapshot-upload-failing", "failing on w1", given(worker(func(s *member.Status) { s.Snapshots.UploadFailingSince = s.Time }))},
 		{"snapshot", "warn snapshot-no-recipients", "age recipient", given(own(func(s *member.Status) { s.Snapshots.Newest.Recipients = 0 }))},
+	}
+}
+
+func serverTLSBootstrap(_ *testing.T, s *Server) {
+	s.Cluster.Spec.Kubernetes.Kubelet = map[string]any{"serverTLSBootstrap": true}
+}
+
+func servingCertificate(days int) setup {
+	return func(t *testing.T, s *Server) {
+		certificate("apiserver.crt", 400)(t, s)
+		certificate("serving.crt", days)(t, s)
+		writeFile(t, *s, layout.KubeletPKI+"/kubelet-server-current.pem", s.read(layout.KubernetesPKI+"/serving.crt"))
 	}
 }
 

@@ -122,6 +122,7 @@ const (
 	codeLinkDown             member.Code = "link-down"
 	codeNoCarrier            member.Code = "link-no-carrier"
 	codeCertificateInvalid   member.Code = "certificate-invalid"
+	codeServingCertificate   member.Code = "serving-certificate"
 	codeSnapshotOld          member.Code = "snapshot-old"
 	codeSnapshotUpload       member.Code = "snapshot-upload-failing"
 	codeSnapshotNoRecipients member.Code = "snapshot-no-recipients"

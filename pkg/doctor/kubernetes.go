@@ -179,8 +179,21 @@ func (s Server) component(ctx context.Context, name string, port uint16, c clust
 }
 
 func (s Server) certificates(context.Context) member.Check {
-	return s.dates("The agent renews the certificate automatically. To renew it now, run systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
+	found := s.dates("The agent renews the certificate automatically. To renew it now, run systemctl restart muster.", layout.KubeletPKI+"/kubelet-client-current.pem",
 		"apiserver.crt", "apiserver-kubelet-client.crt", "apiserver-etcd-client.crt", "front-proxy-client.crt", "etcd/server.crt", "etcd/peer.crt")
+	if found.State != member.CheckOK || s.Role == member.NoRole || s.Cluster.Spec.Kubernetes.Kubelet["serverTLSBootstrap"] != true {
+		return found
+	}
+	// Only a warning: the node and its pods work without this certificate.
+	const remedy = "kubectl logs and exec fail on this node without a valid serving certificate. " +
+		"Run kubectl describe csr to see why the kubelet's request is pending."
+	switch serving := s.dates(remedy, layout.KubeletPKI+"/kubelet-server-current.pem"); {
+	case serving.Skipped:
+		return coded(codeServingCertificate, warn(remedy, "the kubelet has no serving certificate"))
+	case serving.State != member.CheckOK:
+		return coded(codeServingCertificate, warn(serving.Remedy, "%s", serving.Text))
+	}
+	return found
 }
 
 func (s Server) authorities(context.Context) member.Check {

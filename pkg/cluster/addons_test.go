@@ -36,7 +36,7 @@ func TestAddonProblems(t *testing.T) {
 		{"url", "- {name: cni, url: 'http://mirror/cni.yaml', sha256: " + sum + "}", ""},
 		{"waits", "- {name: cni, file: cni.yaml, timeout: 2m, wait: [{rollout: daemonset/cni, namespace: kube-system}, {condition: Available, of: deployment/x}, {crd: a.b.io}]}", ""},
 		{"no name", "- {file: cni.yaml}", "22:7: spec.addons[0].name: is missing (for example name: cni)"},
-		{"name", "- {name: CNI, file: cni.yaml}", `22:14: spec.addons[0].name: "CNI" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`},
+		{"name", "- {name: c_ni, file: cni.yaml}", `22:14: spec.addons[0].name: "c_ni" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`},
 		{"twice", "- {name: cni, file: cni.yaml}\n    - {name: cni, file: list.yaml}", `23:14: spec.addons[1].name: "cni" is already used by element 0 (add-on names must be unique)`},
 		{"nothing", "- {name: cni}", "22:7: spec.addons[0]: no manifest source is specified (set file, inline, or url and sha256; for example file: calico.yaml)"},
 		{"two sources", "- {name: cni, file: cni.yaml, url: 'http://m/x', sha256: " + sum + "}", "22:7: spec.addons[0]: only one manifest source may be specified (keep one of file, url and inline)"},

@@ -162,7 +162,8 @@ type StaticMatch struct {
 type StaticAddress struct {
 	// Address is the IP address with the prefix length of its subnet, such as 10.99.14.9/31.
 	Address netip.Prefix `yaml:"address" required:"true" example:"10.99.14.9/31"`
-	// Gateway is the address of the subnet's router.
+	// Gateway is the address of the subnet's router. With a /32 or /128, it is an on-link gateway
+	// and can be any address of the same family.
 	Gateway netip.Addr `yaml:"gateway,omitempty"`
 	// Public indicates that the address is reachable from the Internet. Public addresses are never
 	// used for muster's ports or for internal cluster traffic.

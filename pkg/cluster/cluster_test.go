@@ -193,8 +193,8 @@ func TestEncodeDecodes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := decoder{report{file: "c.yaml", values: map[string]place{}, keys: map[string]place{}, broken: map[string]bool{}}}
-		d.value(d.document(data, Kind), "", "", reflect.ValueOf(&got).Elem())
+		d := decoder{report: report{file: "c.yaml", values: map[string]place{}, keys: map[string]place{}, broken: map[string]bool{}}}
+		d.value(verbatim(d.document(data, Kind)), "", "", reflect.ValueOf(&got).Elem())
 		if diff := cmp.Diff(want, got, equal); diff != "" {
 			t.Fatalf("read back (-want +got):\n%s\n%s\n%v", diff, data, d.problems)
 		}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -51,15 +50,17 @@ func ParseServer(name string, data []byte) (Cluster, []Problem) {
 func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Problem) {
 	var c Cluster
 	d := newDecoder(name, data)
+	d.stored = server || beside.noLock && beside.Read == nil
 	data = Text(data)
 	if root := d.document(data, Kind); root != nil {
 		d.value(root, "", "", reflect.ValueOf(&c).Elem())
 		c = withDefaults(c)
 		v := validator{report: d.report, Cluster: c, formed: beside.Formed || c.Spec.Join.CA != "", unlocked: beside.noLock}
-		v.stored = server || beside.noLock && beside.Read == nil
+		v.stored = d.stored
 		if beside.Lock != nil {
 			v.apply(beside.Lock)
 		}
+		v.uuids()
 		v.validate(server)
 		v.locked(server, beside.Lock != nil || beside.noLock)
 		v.programs(server || beside.noLock && beside.Read == nil)
@@ -74,18 +75,24 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		}
 		c, d.report = v.Cluster, v.report
 	}
-	problems := d.sorted()
+	problems := d.asWritten(d.sorted())
 	excerpts(problems, data)
 	return c, problems
 }
 
 // decoder walks YAML nodes along Go types. yaml.v3 itself forgets the places of
 // its type errors and silently ignores a second document.
-type decoder struct{ report }
+type decoder struct {
+	report
+	stored   bool              // as validator.stored
+	expanded int               // list elements that spellings have added
+	written  map[string]string // the user's path of each element that they have moved
+}
 
 // newDecoder begins the report on a file, with how it was saved.
 func newDecoder(name string, data []byte) decoder {
-	d := decoder{report{file: name, values: map[string]place{}, keys: map[string]place{}, broken: map[string]bool{}}}
+	d := decoder{report: report{file: name, values: map[string]place{}, keys: map[string]place{}, broken: map[string]bool{}}}
+	d.written = map[string]string{}
 	d.saved(data)
 	return d
 }
@@ -104,6 +111,11 @@ var (
 	secretType   = reflect.TypeFor[Secret]()
 )
 
+const (
+	privateKeyMark    = "PRIVATE KEY-----"
+	typographicDashes = "–—−•·"
+)
+
 // value decodes a node into v. tag is the struct tag of the field that v is.
 func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
@@ -114,7 +126,7 @@ func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v refl
 		d.refuse(n, path, hint, "anchors and aliases are not supported")
 		return
 	}
-	if strings.Contains(n.Value, "PRIVATE KEY-----") {
+	if strings.Contains(n.Value, privateKeyMark) {
 		d.refuse(n, path, "remove it; muster creates the cluster's keys on the servers", "contains a private key, which would be exposed to anyone who can read the user-data")
 		return
 	}
@@ -143,48 +155,6 @@ func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v refl
 	default:
 		d.scalar(n, path, tag, v)
 	}
-}
-
-// asMapping is the hint for one value in place of a mapping: it as the first of the keys
-// that must be there and can have it, where these are words.
-func asMapping(t reflect.Type, path string, n *yaml.Node) string {
-	if hint := fromCommandLine(t, n.Value); hint != "" {
-		return hint
-	}
-	var pairs []string
-	placed := n.Kind != yaml.ScalarNode || isNull(n)
-	for f := range fieldsOf(t) {
-		example := cmp.Or(f.Tag.Get("example"), f.Tag.Get("allowed"))
-		if f.Tag.Get("required") == "" {
-			continue
-		} else if !placed && (fieldKey(f) != "name" || label.MatchString(n.Value)) {
-			if example, placed = asElement(f.Type, path, n), true; f.Type.Kind() == reflect.Slice {
-				example = "[" + asElement(f.Type.Elem(), path, n) + "]"
-			}
-		}
-		pairs = append(pairs, fieldKey(f)+": "+example)
-	}
-	if t == reflect.TypeFor[Addon]() && !placed {
-		pairs = append(pairs, "file: "+abbreviate(n.Value))
-	}
-	if len(pairs) == 0 || n.Kind != yaml.ScalarNode || t == reflect.TypeFor[Cluster]() {
-		return "valid keys: " + strings.Join(keysOf(t), ", ")
-	}
-	return "use {" + strings.Join(pairs, ", ") + "}"
-}
-
-// asElement is how one value is written where a type is expected.
-func asElement(t reflect.Type, path string, n *yaml.Node) string {
-	a, err := netip.ParseAddr(n.Value)
-	switch {
-	case n.Kind == yaml.MappingNode:
-		return "{…}"
-	case err == nil && t == prefixType:
-		return strings.TrimSuffix(strings.Fields(lengthened(path, a))[0], ",")
-	case t.Kind() == reflect.Struct && !isScalarStruct(t):
-		return strings.TrimPrefix(asMapping(t, path, n), "use ")
-	}
-	return abbreviate(n.Value)
 }
 
 // pointTo gives a pointer a zero value to point to.
@@ -226,7 +196,7 @@ func (d *decoder) structure(n *yaml.Node, path string, v reflect.Value) {
 			}
 			return
 		}
-		d.value(vn, join(path, key), f.Tag, v.Field(i))
+		d.value(d.canonical(vn, join(path, key), v.Type(), f), join(path, key), f.Tag, v.Field(i))
 	})
 	for _, key := range meant {
 		if key != "" && !seen[key] {
@@ -285,11 +255,11 @@ func (d *decoder) list(n *yaml.Node, path string, tag reflect.StructTag, v refle
 		if len(n.Content) > 0 {
 			first = n.Content[0].Value
 		}
-		if strings.IndexAny(first, "–—−•·") == 0 {
+		if strings.IndexAny(first, typographicDashes) == 0 {
 			d.refuse(n, path, "replace it with - followed by a space", "expected a list, but the value begins with the typographic character %c instead of a hyphen", []rune(first)[0])
 			return
 		}
-		d.refuse(n, path, "use a list: ["+asElement(v.Type().Elem(), path, n)+"]", "expected a list, got %s", describe(n))
+		d.refuse(n, path, asList(v.Type().Elem(), path, n), "expected a list, got %s", describe(n))
 		return
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
@@ -310,7 +280,7 @@ func (d *decoder) mapping(n *yaml.Node, path string, tag reflect.StructTag, v re
 		return
 	}
 	if n.Kind != yaml.MappingNode {
-		d.refuse(n, path, "use the form `key: value`", "expected a mapping, got %s", describe(n))
+		d.refuse(n, path, asPairs(v.Type(), n), "expected a mapping, got %s", describe(n))
 		return
 	}
 	v.Set(reflect.MakeMap(v.Type()))

@@ -14,7 +14,7 @@ type Enrol struct {
 	// TPM endorsement key, as printed by `bootstrap tpm`, or a hardware ID (32 hex digits). For an
 	// endorsement key, the server's TPM must prove that it holds the key. A hardware ID cannot be
 	// verified: the first server that presents the ID is admitted, as a worker.
-	Hardware []string `yaml:"hardware,omitempty" example:"[4c4c454400513610804cb4c04f4a3132]"`
+	Hardware []string `yaml:"hardware,omitempty" example:"[9c1f0b7e52d4a8836e07c5b1d2f94a60]"`
 	// Inviters are the public keys that are allowed to sign invitations. Print a key with
 	// `userdata inviter`.
 	Inviters []string `yaml:"inviters,omitempty" example:"[XhwvM84R6wFgWn8U2RQfwKwGoPTDC/JQQ6H6rx0419U=]"`

@@ -27,8 +27,8 @@ func TestExcerpt(t *testing.T) {
     6 |   platform: packt # or static
       |             ^~~~~
 `},
-		{"a quoted word", "expect: 5", `expect: "5"`, `
-    9 |     expect: "5"
+		{"a quoted word", "expect: 5", `expect: "x"`, `
+    9 |     expect: "x"
       |             ^~~
 `},
 		{"a list", "version: v1.36.3", "version: [v1, [36], 3] # why", `

@@ -23,7 +23,7 @@ func TestHintsPass(t *testing.T) {
 func TestHintForBareStaticAddress(t *testing.T) {
 	text := strings.Replace(staticFile, "{address: 10.99.14.9/31, gateway: 10.99.14.8}", "10.99.14.9", 1)
 	_, problems := Parse("c.yaml", []byte(text))
-	if want := "(use {address: 10.99.14.9/24})"; !strings.Contains(fmt.Sprint(problems), want) {
+	if want := "(use 10.99.14.9/24,"; !strings.Contains(fmt.Sprint(problems), want) {
 		t.Errorf("got %v, want the hint %s", problems, want)
 	}
 }
@@ -259,7 +259,7 @@ var followed = map[string][]string{
 	"kube-vip too old":                         {"v0.8.10", "v1.2.0"},
 	"kube-vip of no release":                   {":latest", ":v1.2.3"},
 	"two sessions with one router":             {"peerIPs: [169.254.255.2]}", "peerIPs: [169.254.255.3]}"},
-	"pools, wrong":                             {"Kube_System", "kube-system", "Public", "public", "40.9/29, 169.254.255.0/24, 11.0.0.0/8", "40.8/29, 11.0.0.0/12", "addresses: []", "addresses: [147.75.41.8/29]", "{name: a, addresses: [fe80::/64]}", "{name: b, addresses: [2604:1380:1::/64]}"},
+	"pools, wrong":                             {"Kube_System", "kube-system", "pub_ic", "public", "40.9/29, 169.254.255.0/24, 11.0.0.0/8", "40.8/29, 11.0.0.0/12", "addresses: []", "addresses: [147.75.41.8/29]", "{name: a, addresses: [fe80::/64]}", "{name: b, addresses: [2604:1380:1::/64]}"},
 	"pools overlap":                            {"172.16.1.0/24, 192.168.0.0/24", "147.75.1.0/24", "147.75.194.92/31, 10.99.14.8/29", "147.75.195.92/31", "147.75.194.93/32", "147.75.195.94/32"},
 	"pools and the subnets of servers":         {"10.99.14.9/32]", "147.75.194.9/32]"},
 	"pools without a neighbour of the family":  {", 2604:1380:1::/64", ""},

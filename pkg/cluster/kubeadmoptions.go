@@ -3,8 +3,8 @@ package cluster
 // Component configures a control plane component on all control plane nodes. Field names and
 // values match kubeadm's ClusterConfiguration.
 type Component struct {
-	// ExtraArgs are flags to pass in addition to those set by kubeadm and muster, such as {name:
-	// v, value: 4}. Flags that muster manages are rejected, with an error that explains how they
+	// ExtraArgs are flags to pass in addition to those set by kubeadm and muster, such as --v=4 or
+	// {name: v, value: 4}. Flags that muster manages are rejected, with an error that explains how they
 	// are set.
 	ExtraArgs []ExtraArg `yaml:"extraArgs,omitempty"`
 	// ExtraVolumes are host files and directories to mount in the component's pod.
@@ -20,8 +20,7 @@ type EtcdOptions struct {
 
 // ExtraArg is a command-line flag.
 type ExtraArg struct {
-	// Name is the flag name, without leading dashes. A name can be repeated if the component
-	// supports it.
+	// Name is the flag name. A name can be repeated if the component supports it.
 	Name string `yaml:"name" required:"true" example:"v"`
 	// Value is the flag value. Quotes are optional.
 	Value string `yaml:"value" required:"true" text:"any" example:"4"`
@@ -58,8 +57,8 @@ type Audit struct {
 }
 
 // AuditPolicy is a Kubernetes audit policy. Policies from the "Auditing" page of the
-// Kubernetes documentation can be copied unchanged. The first rule that matches a request
-// applies.
+// Kubernetes documentation can be copied unchanged; `metadata` is ignored. The first rule that
+// matches a request applies.
 type AuditPolicy struct {
 	// APIVersion is the API version of the policy. Optional.
 	APIVersion string `yaml:"apiVersion,omitempty" allowed:"audit.k8s.io/v1"`

@@ -18,7 +18,7 @@ type agentRelease struct {
 	keys string
 	// mark begins with #, and with no other release's mark.
 	mark string
-	// refuses returns known keys that the release would refuse in this document.
+	// refuses returns known keys, or KEY=VALUE, that the release would refuse in this document.
 	refuses func(root *yaml.Node) []string
 }
 
@@ -41,9 +41,9 @@ var releases = []agentRelease{
 // 45a8af9 refuses address pools unless it knows what announces them.
 func refusedBy45a8af9(root *yaml.Node) []string {
 	if scalarAt(root, "spec.network.bgp.services") == ServicesBuiltin {
-		return []string{"spec.network.loadBalancer"}
+		return append(onLinkGateways(root), "spec.network.loadBalancer")
 	}
-	return nil
+	return onLinkGateways(root)
 }
 
 // 6396cf5 needs the S3 key in the file, and a lock if spec.artifacts is set.
@@ -55,7 +55,7 @@ func refusedBy6396cf5(root *yaml.Node) (keys []string) {
 	if !slices.ContainsFunc(root.Content, func(n *yaml.Node) bool { return n.Value == "lock" }) {
 		keys = append(keys, "spec.artifacts")
 	}
-	return keys
+	return append(keys, onLinkGateways(root)...)
 }
 
 // scalarAt returns the value at a path of keys, or "" if there is none.
@@ -194,7 +194,7 @@ func (l laterLines) look(path string, n *yaml.Node, end int) bool {
 func (l laterLines) isLater(path string, value *yaml.Node, end int) bool {
 	allowed, known := l.keys[path]
 	switch {
-	case !known || slices.Contains(l.gone, path):
+	case !known || slices.Contains(l.gone, path) || slices.Contains(l.gone, path+"="+value.Value):
 		return true
 	case value.Kind == yaml.ScalarNode:
 		return len(allowed) > 0 && !slices.Contains(allowed, value.Value)

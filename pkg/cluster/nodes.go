@@ -1,9 +1,7 @@
 package cluster
 
 import (
-	"fmt"
 	"path"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,7 +22,8 @@ type NodeRule struct {
 	// Labels are the labels to set. Any valid prefix is allowed, including prefixes that a kubelet
 	// cannot set on its own node, as in node-role.kubernetes.io/gpu.
 	Labels map[string]string `yaml:"labels,omitempty" text:"any" example:"{rack: \"7\"}"`
-	// Taints are the taints to set. They repel pods that do not tolerate them.
+	// Taints are the taints to set. They repel pods that do not tolerate them. A taint can also be
+	// written as for kubectl: dedicated=gpu:NoSchedule.
 	Taints []NodeTaint `yaml:"taints,omitempty"`
 }
 
@@ -154,21 +153,4 @@ func (v *validator) nodeKey(at, key string) {
 	if wrong {
 		v.errorf(at, "for example gpu or example.net/gpu", "%q is not a valid key: must be at most 63 letters, digits, hyphens, underscores and dots, with an optional DNS subdomain prefix and slash", abbreviate(key))
 	}
-}
-
-// fromCommandLine is the hint for an argument or a taint that is written as on a command
-// line: --v=4, or gpu=a100:NoSchedule as for kubectl. It is empty for anything else.
-func fromCommandLine(t reflect.Type, text string) string {
-	name, value, valued := strings.Cut(strings.TrimLeft(text, "-"), "=")
-	if t == reflect.TypeFor[ExtraArg]() && valued && argument.MatchString(name) {
-		return fmt.Sprintf("use {name: %s, value: %q}", name, value)
-	}
-	what, effect, found := strings.Cut(text, ":")
-	if t != reflect.TypeFor[NodeTaint]() || !found || strings.ContainsAny(text, "{},") {
-		return ""
-	}
-	if name, value, valued = strings.Cut(what, "="); valued && value != "" {
-		name += ", value: " + value
-	}
-	return "use {key: " + name + ", effect: " + effect + "}"
 }

@@ -130,11 +130,11 @@ func problemRows() []problemRow {
 		{"mirrors and images", strings.Replace(full, "agent: {", "ports: {} # {", 1), `mirrors: ["http://10.0.0.5/mirror/", publishers]
     versions: {containerd: v2.3.5}
     images: [`, `mirrors: [publisher, publishers, publishers]
-    images: [{name: A, urls: [http://m/a.tar, http://n/b.tar, ftp://m/a.tar]}, `, []string{
+    images: [{name: _, urls: [http://m/a.tar, http://n/b.tar, ftp://m/a.tar]}, `, []string{
 			"15:5: spec.artifacts: no lock file found next to the cluster file, so artifacts are not pinned (run `userdata lock`)",
 			`15:15: spec.artifacts.mirrors[0]: "publisher" is not a valid http, https or file URL (use "publishers" for the upstream URLs, or a base URL such as http://10.0.0.5/mirror)`,
 			`15:38: spec.artifacts.mirrors[2]: "publishers" is listed twice, first as element 1 (remove it)`,
-			`16:21: spec.artifacts.images[0].name: "A" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
+			`16:21: spec.artifacts.images[0].name: "_" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
 			"16:47: spec.artifacts.images[0].urls[1]: must have the same file name as the first URL (rename the file to a.tar)",
 			`16:63: spec.artifacts.images[0].urls[2]: "ftp://m/a.tar" is not a valid http, https or file URL (for example http://10.0.0.5/images-ARCH.tar)`,
 		}},
@@ -157,9 +157,6 @@ func problemRows() []problemRow {
 			"4:1: spec.servers.controlPlanes: is missing (for example controlPlanes: 3)",
 			"4:1: spec.servers.expect: is missing (for example expect: 5)",
 		}},
-		{"wrong type, number as text", good, "expect: 5", `expect: "5"`, []string{
-			`9:13: spec.servers.expect: "5" is a string, expected an integer (remove the quotes)`,
-		}},
 		{"wrong type, text as number", good, "controlPlanes: 3", "controlPlanes: three", []string{
 			`10:20: spec.servers.controlPlanes: "three" must be an integer between 0 and 2147483647 (use decimal digits)`,
 		}},
@@ -174,9 +171,6 @@ func problemRows() []problemRow {
 		}},
 		{"plugins below a key of their own", good, "  network:", "  containerd: {extra: {plugins: {io.containerd.cri.v1.images: {snapshotter: native}}}}\n  network:", []string{
 			"18:33: warning: spec.containerd.extra.plugins: has no effect: unknown containerd plugin plugins; plugin IDs begin with io.containerd. (use plugin IDs as keys, such as io.containerd.cri.v1.runtime: {…})",
-		}},
-		{"wrong type, list", good, "podSubnets: [172.16.0.0/12]", "podSubnets: 172.16.0.0/12", []string{
-			`16:17: spec.kubernetes.podSubnets: expected a list, got "172.16.0.0/12" (use a list: [172.16.0.0/12])`,
 		}},
 		{"wrong type, scalar", good, "version: v1.36.3", "version: [v1.36.3]", []string{
 			"14:14: spec.kubernetes.version: expected a string, got a list (specify a single value)",
@@ -280,7 +274,7 @@ func problemRows() []problemRow {
 		}},
 		{"metadata url and deadline", good, `{url: "http://169.254.169.254"}`, `{url: "169.254.169.254", deadline: 5}`, []string{
 			`7:19: spec.metadata.url: "169.254.169.254" must be an http or https URL with a host and no credentials, query or fragment (for example http://169.254.169.254)`,
-			`7:48: spec.metadata.deadline: "5" is not a valid duration (use a number with a unit: 90s, 5m, 1h30m)`,
+			`7:48: spec.metadata.deadline: "5" is not a valid duration: a unit is required: s, m, h, d or w (use 5m, or another unit: s, h, d or w)`,
 		}},
 		{"a server is replaced too early", good, "expect: 5", "expect: 5\n    replace: {by: auto, after: 5s}", []string{
 			"10:32: spec.servers.replace.after: 5s is out of range (must be between 1m and 24h, because gossip needs a minute to confirm that a server is down; the default is 10m)",
@@ -310,9 +304,6 @@ func problemRows() []problemRow {
 			`14:92: spec.agent.urls[3]: "a.example/b" is not a valid URL (for example https://mirror.example.net/bootstrap_linux_ARCH; percent-encode special characters, such as %24 for $)`,
 			"15:21: spec.agent.sha256.amd64: \"abc\" is not a valid sha256: must be 64 lower-case hex digits (compute it with `sha256sum bootstrap_linux_amd64`)",
 			`15:105: spec.agent.sha256.mips: unsupported architecture "mips" (allowed: amd64, arm64)`,
-		}},
-		{"version without v", good, "v1.36.3", "1.36.3", []string{
-			`14:14: spec.kubernetes.version: "1.36.3" must begin with v (use v1.36.3)`,
 		}},
 		{"version of a minor", good, "v1.36.3", "v1.36", []string{
 			`14:14: spec.kubernetes.version: "v1.36" is not a valid version (use a full version such as v1.36.3; supported: v1.34.10+, v1.35.8+, v1.36.1+, v1.37.0+)`,
@@ -344,7 +335,7 @@ func problemRows() []problemRow {
 			"16:33: spec.kubernetes.podSubnets[1]: is a second range of the same family as 172.16.0.0/13; Kubernetes allows only one range per address family (keep one range that is large enough)",
 		}},
 		{"a bare address", good, "[172.16.0.0/12]", "[172.16.0.0]", []string{
-			`16:18: spec.kubernetes.podSubnets[0]: "172.16.0.0" is not a valid CIDR (add the prefix length: 172.16.0.0/12)`,
+			`16:18: spec.kubernetes.podSubnets[0]: "172.16.0.0" is not a valid CIDR (use 172.16.0.0/12)`,
 		}},
 		{"service range too narrow", good, "192.168.0.0/16", "192.168.0.0/29", []string{
 			"17:22: spec.kubernetes.serviceSubnets[0]: 192.168.0.0/29 is too small: the DNS Service uses the tenth address (use a /28 or larger)",
@@ -381,12 +372,6 @@ func problemRows() []problemRow {
 		{"endpoint port", good, "92:6443", "92:8443", []string{
 			"15:15: spec.kubernetes.endpoint: invalid port 8443: the API servers listen on 6443, and Elastic IPs do not translate ports (use 147.75.194.92:6443)",
 		}},
-		{"endpoint as a URL", good, "endpoint: 147.75.194.92:6443", "endpoint: https://147.75.194.92:6443", []string{
-			`15:15: spec.kubernetes.endpoint: "https://147.75.194.92:6443" must have the form host:port (use 147.75.194.92:6443)`,
-		}},
-		{"endpoint without port", good, "endpoint: 147.75.194.92:6443", "endpoint: 147.75.194.92", []string{
-			`15:15: spec.kubernetes.endpoint: "147.75.194.92" must have the form host:port (use 147.75.194.92:6443)`,
-		}},
 		{"endpoint absent", good, "    endpoint: 147.75.194.92:6443\n", "", []string{
 			"13:3: spec.kubernetes.endpoint: is missing (3 control planes require a shared address: set endpoint: IP:6443 with an IP from network.elasticIPs, or use {address: host:port, external: true})",
 		}},
@@ -396,9 +381,6 @@ func problemRows() []problemRow {
 		{"EIP range", good, "92/32, on: control-planes", "0/24, on: workers", []string{
 			"20:19: spec.network.elasticIPs[0].address: 147.75.194.0/24 is a range, expected a single address (use 147.75.194.92/32 for each address that the control planes announce)",
 			`20:40: spec.network.elasticIPs[0].on: unsupported value "workers" (allowed: control-planes)`,
-		}},
-		{"EIP without length", good, "92/32", "92", []string{
-			`20:19: spec.network.elasticIPs[0].address: "147.75.194.92" is not a valid CIDR (add the prefix length: 147.75.194.92/32 for a single address)`,
 		}},
 		{"example addresses", good, "    endpoint: 147.75.194.92:6443", "    endpoint: {address: '203.0.113.1:6443', external: true}", []string{
 			"15:15: warning: spec.kubernetes.endpoint: 203.0.113.1 is an example address (203.0.113.0/24 is reserved for documentation) (use your own address)",
@@ -525,8 +507,8 @@ func problemRows() []problemRow {
 		{"static, no neighbours", staticFile, "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: [169.254.255.1, 169.254.255.2], md5: hunter2}\n", "  network: {elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]}\n", []string{
 			"9:5: spec.static: cannot announce the Elastic IPs: no server has a BGP neighbour (add bgpNeighbors to the servers eligible as control planes, or set network.bgp.controlPlane: none)",
 		}},
-		{"no speaker of that name", good, "  network:", "  network:\n    bgp: {controlPlane: kubevip, services: metalb}", []string{
-			`19:25: spec.network.bgp.controlPlane: unsupported value "kubevip" (did you mean kube-vip? allowed: builtin, kube-vip, none)`,
+		{"no speaker of that name", good, "  network:", "  network:\n    bgp: {controlPlane: kubevib, services: metalb}", []string{
+			`19:25: spec.network.bgp.controlPlane: unsupported value "kubevib" (did you mean kube-vip? allowed: builtin, kube-vip, none)`,
 			`19:44: spec.network.bgp.services: unsupported value "metalb" (did you mean metallb? allowed: none, builtin, metallb, calico, cilium)`,
 		}},
 		{"kube-vip", good, "  network:", "  network:\n    bgp: {controlPlane: kube-vip}", nil},
@@ -582,9 +564,9 @@ func problemRows() []problemRow {
 		{"services where every server announces the EIP", strings.Replace(good, "expect: 5", "expect: 3", 1), "  network:", "  network:\n    bgp: {services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}", []string{
 			"19:21: warning: spec.network.bgp.services: Services will not be announced until a worker joins: every server is a control plane, and the builtin speaker already uses the control planes' BGP sessions for the Elastic IPs (raise spec.servers.expect above controlPlanes)",
 		}},
-		{"pools, wrong", good, "  network:", "  network:\n    bgp: {services: cilium, namespace: Kube_System}\n    loadBalancer:\n      pools:\n        - {name: Public, addresses: [147.75.40.9/29, 169.254.255.0/24, 11.0.0.0/8]}\n        - {name: a, addresses: []}\n        - {name: a, addresses: [fe80::/64]}", []string{
+		{"pools, wrong", good, "  network:", "  network:\n    bgp: {services: cilium, namespace: Kube_System}\n    loadBalancer:\n      pools:\n        - {name: pub_ic, addresses: [147.75.40.9/29, 169.254.255.0/24, 11.0.0.0/8]}\n        - {name: a, addresses: []}\n        - {name: a, addresses: [fe80::/64]}", []string{
 			`19:40: spec.network.bgp.namespace: "Kube_System" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
-			`22:18: spec.network.loadBalancer.pools[0].name: "Public" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
+			`22:18: spec.network.loadBalancer.pools[0].name: "pub_ic" is not a valid DNS label (use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp)`,
 			"22:38: spec.network.loadBalancer.pools[0].addresses[0]: 147.75.40.9/29 has host bits set (use 147.75.40.8/29)",
 			"22:54: spec.network.loadBalancer.pools[0].addresses[1]: 169.254.255.0/24 cannot be announced (use a range that the routers route to the servers)",
 			"22:72: spec.network.loadBalancer.pools[0].addresses[2]: 11.0.0.0/8 is too large for a pool (use a /12 or smaller)",

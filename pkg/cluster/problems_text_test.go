@@ -172,9 +172,6 @@ func TestProblemsOfText(t *testing.T) {
 			`17:38: spec.kubernetes.serviceSubnets[1]: "192.168.0.0/33" is not a valid CIDR (use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56)`,
 			"17:54: spec.kubernetes.serviceSubnets[2]: fd00::/8 is too large: kube-apiserver supports at most 2^20 Service addresses (use a /108 or smaller)",
 		}},
-		{"a mask of dots", strings.Replace(good, "192.168.0.0/16", "192.168.0.0/255.255.0.0", 1), []string{
-			`17:22: spec.kubernetes.serviceSubnets[0]: "192.168.0.0/255.255.0.0" is not a valid CIDR (use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56)`,
-		}},
 		{"more control planes than servers", strings.Replace(good, "expect: 5", "expect: 1", 1), []string{
 			"10:20: spec.servers.controlPlanes: 3 control planes, but only 1 server is expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
@@ -189,9 +186,6 @@ func TestProblemsOfText(t *testing.T) {
 		}},
 		{"a pattern for nobody", strings.Replace(staticFile, "controlPlanes: 1}", "controlPlanes: 1, eligible: {hostname: 'cp-*'}}", 1), []string{
 			"7:52: spec.servers.eligible: selects no servers in spec.static, but controlPlanes is 1 (select more servers from spec.static, or lower controlPlanes)",
-		}},
-		{"a tag", strings.Replace(good, "expect: 5", "expect: !!str 5", 1), []string{
-			`9:13: spec.servers.expect: "5" is a string, expected an integer (remove the quotes)`,
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -106,7 +106,7 @@ func TestOutboundProblems(t *testing.T) {
 		"proxy: {passwordFile: password}":                                   "spec.proxy.https: is missing",
 		"proxy: {https: 'http://proxy', passwordFile: password}":            "must contain a user name",
 		"proxy: {https: 'http://me:s3cret@proxy', passwordFile: password}":  "cannot contain a password",
-		"proxy: {https: 'http://proxy', noProxy: ['a,b']}":                  "noProxy[0]: \"a,b\" is not a host",
+		"proxy: {https: 'http://proxy', noProxy: ['a;b']}":                  "noProxy[0]: \"a;b\" is not a host",
 		"proxy: {https: 'http://proxy', noProxy: ['*']}":                    "is not a host",
 		"proxy: {https: 'http://proxy', noProxy: ['a:80']}":                 "is not a host",
 		"trust: {cas: [missing.pem]}":                                       "cas[0]: cannot read the file",

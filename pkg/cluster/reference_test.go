@@ -46,6 +46,41 @@ The following example is a complete cluster file:
 %s` + "```" + `
 `
 
+// acceptedSpellings has ˋ for each backquote.
+const acceptedSpellings = `
+## Accepted spellings
+
+The tables below show each value in its canonical form. muster also accepts the following spellings, and renders them as the canonical form.
+
+| value | also accepted |
+|---|---|
+| allowed values, DNS labels and names, IDs, digests, days, time zones, URL schemes | any letter case: ˋNoCloudˋ, ˋnoscheduleˋ, ˋAPI.example.net.ˋ, ˋeurope/berlinˋ |
+| number, true or false | quotes; ˋyesˋ, ˋnoˋ, ˋonˋ, ˋoffˋ; ˋAS65000ˋ for an AS number |
+| duration | days and weeks: ˋ1dˋ, ˋ1w 2dˋ, ˋ90 minutesˋ; also for ˋaudit.maxAgeˋ |
+| size | ˋ1Giˋ or ˋ100MBˋ for ˋaudit.maxSizeˋ, and for flags that end in ˋ-bytesˋ |
+| version | ˋ1.36.3ˋ |
+| architecture | ˋx86_64ˋ, ˋaarch64ˋ |
+| digest | with or without ˋsha256:ˋ |
+| MAC address | ˋ52-54-00-AB-CD-EFˋ, ˋ5254.00ab.cdefˋ, ˋ5254-00ab-cdefˋ, ˋ525400abcdefˋ |
+| CIDR | a netmask: ˋ10.0.0.5/255.255.255.0ˋ, ˋ10.0.0.5 255.255.255.0ˋ |
+| Elastic IP, pool, firewall source | an address without ˋ/32ˋ or ˋ/128ˋ; in pools and the firewall, not one that ends in ˋ.0ˋ or ˋ::ˋ |
+| pool, firewall source, ˋnoProxyˋ, discovery, ˋpeerIPsˋ | a range: ˋ10.0.0.10-10.0.0.20ˋ, ˋ10.0.0.10-20ˋ |
+| list | its only element; commas between addresses, CIDRs, days, taints, ˋcertSANsˋ or ˋnoProxyˋ entries |
+| ˋstatic[].addressesˋ, ˋelasticIPsˋ | the address instead of a mapping |
+| ˋendpointˋ | ˋhttps://HOST:PORTˋ, or ˋHOSTˋ for port 6443 |
+| proxy URL | ˋHOST:PORTˋ |
+| ˋextraArgsˋ | ˋ--flag=valueˋ, ˋflag=valueˋ, ˋ--flagˋ for true, ˋ{flag: value}ˋ |
+| ˋlabelsˋ, ˋfeatureGatesˋ | ˋa=b,c=dˋ, ˋ[a=b, c=d]ˋ |
+| ˋtaintsˋ | ˋkey=value:NoScheduleˋ, ˋkey:NoScheduleˋ, ˋ{key1: "value:NoSchedule"}ˋ |
+| firewall ˋportˋ | ˋ30000-30100ˋ |
+| ˋwindowˋ | ˋSat 02:00-04:00ˋ, ˋMon-Fri 10pm-2am Europe/Berlinˋ |
+| days; time of day | ˋMondayˋ, ˋmoˋ, ˋMon-Friˋ, ˋweekdaysˋ, ˋweekendsˋ, ˋdailyˋ; ˋ2:00ˋ, ˋ2amˋ, ˋ24:00ˋ as the end |
+
+Keys, labels, tags, paths and passwords are case-sensitive. Server hostnames, their patterns, and MAC addresses in the first two forms are
+rendered as you wrote them, and compared without regard to case. A range in a list of IP addresses can have up to %d addresses, and all ranges
+together can add up to %d list elements.
+`
+
 // reference writes the page.
 func reference(t *testing.T) string {
 	docs := comments(t)
@@ -56,6 +91,7 @@ func reference(t *testing.T) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, intro, strings.Join(lines, "\n"), good)
+	fmt.Fprintf(&b, strings.ReplaceAll(acceptedSpellings, "ˋ", "`"), maxRangeAddresses, maxExpanded)
 	defaults := withDefaults(Cluster{Spec: Spec{Platform: PlatformPacket}})
 	section(&b, docs, "", reflect.ValueOf(defaults))
 	fmt.Fprintf(&b, "\n## Kubernetes versions\n\nThe supported versions are %s. Starting with these patch releases, `kubeadm init` connects only to the local API server.\nEarlier releases connect through the endpoint, which fails because the Elastic IP is not announced until that API server is healthy.\n", AcceptedVersions)

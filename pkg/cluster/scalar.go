@@ -1,18 +1,17 @@
 package cluster
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
-	"math/bits"
 	"net/netip"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // scalar decodes one word into v.
@@ -109,15 +108,16 @@ func truth(n *yaml.Node) (is, ok bool) {
 }
 
 func (d *decoder) boolean(n *yaml.Node, path string, v reflect.Value) {
-	if is, ok := truth(n); ok {
-		v.SetBool(is)
-		return
+	switch strings.ToLower(n.Value) {
+	case "true", "yes", "on":
+		v.SetBool(true)
+	case "false", "no", "off":
+		v.SetBool(false)
+	case "0", "n", "disable", "disabled", "none":
+		d.refuse(n, path, "use false", "%s is not a boolean", quoted(n))
+	default:
+		d.refuse(n, path, "use true, or false", "%s is not a boolean", quoted(n))
 	}
-	if n.Tag != "!!bool" {
-		d.refuse(n, path, "allowed: true, false (without quotes)", "%s is not a boolean", quoted(n))
-		return
-	}
-	v.SetBool(strings.EqualFold(n.Value, "true"))
 }
 
 // number decodes a whole number in decimal: octal and hexadecimal are accepted by
@@ -133,10 +133,6 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 		high = 1 << 53 // bytes: as far as every reader of JSON counts exactly
 	}
 	i, err := strconv.ParseInt(n.Value, 10, 64)
-	if n.Tag == "!!str" && err == nil {
-		d.refuse(n, path, "remove the quotes", "%s is a string, expected an integer", quoted(n))
-		return
-	}
 	if err == nil && (float64(i) < low || float64(i) > high) {
 		d.refuse(n, path, fmt.Sprintf("must be between %.0f and %.0f", low, high), "%s is out of range", n.Value)
 		return
@@ -144,7 +140,7 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 		d.refuse(n, path, "use decimal digits", "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
 		return
 	}
-	if octal, err := strconv.ParseInt(n.Value, 8, 64); err == nil && octal != i && strings.HasPrefix(n.Value, "0") {
+	if octal, err := strconv.ParseInt(n.Value, 8, 64); err == nil && n.Tag != "!!str" && octal != i && strings.HasPrefix(n.Value, "0") {
 		d.add(SeverityWarning, place{n.Line, n.Column}, path, fmt.Sprintf("use %d", i), fmt.Sprintf("%s is read as %d by muster, but as %d by YAML 1.1 parsers (Ansible, PyYAML, Ruby)", n.Value, i, octal))
 	}
 	if v.CanInt() {
@@ -155,9 +151,9 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 }
 
 func (d *decoder) duration(n *yaml.Node, path string, v reflect.Value) {
-	t, err := time.ParseDuration(n.Value)
+	t, err := input.Duration(n.Value)
 	if err != nil {
-		d.refuse(n, path, "use a number with a unit: 90s, 5m, 1h30m", "%s is not a valid duration", quoted(n))
+		d.refuse(n, path, durationHint(n.Value), "%s is not a valid duration: %v", quoted(n), err)
 		return
 	}
 	v.SetInt(int64(t))
@@ -167,7 +163,11 @@ func (d *decoder) address(n *yaml.Node, path string, v reflect.Value) {
 	a, err := netip.ParseAddr(n.Value)
 	before, _, ranged := strings.Cut(n.Value, "/")
 	port, noPort := netip.ParseAddrPort(n.Value)
-	switch {
+	switch prefixes, _ := input.Range(n.Value); {
+	case len(prefixes) > 0:
+		d.refuse(n, path, "use "+prefixes[0].Addr().String(), "%s is a range, expected a single address or, in a list, at most %d addresses", quoted(n), maxRangeAddresses)
+	case isReversed(n.Value):
+		d.refuse(n, path, "use "+reversed(n.Value), "the range %s ends before it begins", quoted(n))
 	case err != nil && ranged && strings.HasPrefix(path, "spec.discovery[") && isNetwork(n.Value):
 		d.refuse(n, path, "use a separate element: - subnet: "+n.Value, "%s is a range, expected a single address", quoted(n))
 	case err != nil && ranged:
@@ -192,32 +192,15 @@ func isNetwork(text string) bool {
 func (d *decoder) prefix(n *yaml.Node, path string, v reflect.Value) {
 	p, err := netip.ParsePrefix(n.Value)
 	switch {
+	case err != nil && isReversed(n.Value):
+		d.refuse(n, path, "use "+reversed(n.Value), "the range %s ends before it begins", quoted(n))
 	case err != nil:
-		hint := "use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56"
-		if a, err := netip.ParseAddr(n.Value); err == nil {
-			hint = "add the prefix length: " + lengthened(path, a)
-		}
-		d.refuse(n, path, hint, "%s is not a valid CIDR", quoted(n))
+		d.refuse(n, path, prefixHint(path, n.Value), "%s is not a valid CIDR", quoted(n))
 	case p.Addr().Is4In6():
 		d.refuse(n, path, "use IPv4 notation", "%s is an IPv4-mapped address", quoted(n))
 	default:
 		v.Set(reflect.ValueOf(p))
 	}
-}
-
-// lengthened is an address as a range that its place takes, and what that is.
-func lengthened(path string, a netip.Addr) string {
-	has := func(part string) bool { return strings.Contains(path, part) }
-	switch {
-	case has("spec.static["):
-		return fmt.Sprintf("%s/%d, or the prefix length of the server's subnet", a, map[bool]int{true: 24, false: 64}[a.Is4()])
-	case has("Subnets") && a.Is6():
-		return fmt.Sprintf("%s/%d", a, map[bool]int{true: 64, false: 108}[has("podSubnets")])
-	case has("Subnets"): // up to the last bit that is set, as far as Services take it
-		bits := 32 - bits.TrailingZeros32(binary.BigEndian.Uint32(a.AsSlice()))
-		return fmt.Sprintf("%s/%d", a, min(max(bits, 12), 24))
-	}
-	return fmt.Sprintf("%s/%d for a single address", a, a.BitLen())
 }
 
 // unknown reports a key that nothing in t is called, and returns the key that was

@@ -7,8 +7,11 @@ import (
 	"math"
 	"os"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"unicode"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -61,16 +64,19 @@ func (g schemaMaker) object(v reflect.Value) map[string]any {
 		if v.Type() == reflect.TypeFor[Cluster]() && ofServers[key] {
 			continue // refused in the operator's file
 		}
-		p := g.field(f, v.Field(i))
+		p := g.field(v.Type(), f, v.Field(i))
 		if about := sentence(g.docs[v.Type().Name()+"."+f.Name], f.Name); about != "" {
 			p["description"] = about
-		} else if f.Type.Kind() == reflect.Struct && p["$ref"] != nil {
+		} else if f.Type.Kind() == reflect.Struct && !isScalarStruct(f.Type) {
 			p["description"] = sentence(g.docs[f.Type.Name()], f.Type.Name())
 		}
 		properties[key] = p
 		if f.Tag.Get("required") != "" || holdsRequired(f) {
 			required = append(required, key)
 		}
+	}
+	if v.Type() == reflect.TypeFor[AuditPolicy]() {
+		properties["metadata"] = map[string]any{"description": "Ignored."}
 	}
 	o := map[string]any{"type": "object", "additionalProperties": false, "properties": properties}
 	if required != nil {
@@ -93,7 +99,7 @@ func holdsRequired(f reflect.StructField) bool {
 	return false
 }
 
-func (g schemaMaker) field(f reflect.StructField, v reflect.Value) map[string]any {
+func (g schemaMaker) field(owner reflect.Type, f reflect.StructField, v reflect.Value) map[string]any {
 	p := g.of(f.Type, v)
 	if f.Tag.Get("text") != "" {
 		word := map[string]any{"type": []string{"string", "number", "boolean"}}
@@ -107,8 +113,9 @@ func (g schemaMaker) field(f reflect.StructField, v reflect.Value) map[string]an
 		}
 	}
 	if allowed := strings.Fields(f.Tag.Get("allowed")); len(allowed) > 0 {
-		p["enum"] = allowed
+		p = enumeration(allowed)
 	}
+	p = withSpellings(owner, f, p)
 	if word := defaultWords(f, v); strings.HasPrefix(word, "`") && f.Type.Kind() != reflect.Slice {
 		if n := v; n.CanInt() && n.Type() != durationType || n.CanUint() {
 			p["default"] = json.RawMessage(strings.Trim(word, "`"))
@@ -125,36 +132,124 @@ func (g schemaMaker) field(f reflect.StructField, v reflect.Value) map[string]an
 	return p
 }
 
-// IPs are written out in patterns, so that editors find a mistake while it is made.
+// Patterns let editors find a mistake while it is made. Parse checks more.
 const (
-	ipPattern     = `^[0-9a-fA-F:.]+$`
-	prefixPattern = `^[0-9a-fA-F:.]+/[0-9]{1,3}$`
+	ipPattern       = `[0-9a-fA-F]*[:.][0-9a-fA-F:.]+`
+	maskPattern     = `( */ *[0-9]{1,3}|[ /]+` + ipPattern + `)`
+	rangePattern    = ` *[-–] *[0-9a-fA-F:.]+`
+	quantityPattern = `[0-9.]+ *[A-Za-zµμ]+ *`
 )
+
+func matching(pattern string) map[string]any {
+	return map[string]any{"type": "string", "pattern": "^(" + pattern + ")$"}
+}
+
+func anyOf(schemas ...any) map[string]any { return map[string]any{"anyOf": schemas} }
+
+func listOf(item any) map[string]any {
+	return map[string]any{"type": []string{"array", "null"}, "items": item}
+}
+
+// caseless matches the words as oneOf does. JSON Schema has no flag for ignoring case.
+func caseless(words ...string) string {
+	var patterns []string
+	for _, word := range words {
+		var letters []string
+		for _, r := range folded(word) {
+			letter := regexp.QuoteMeta(string(r))
+			if unicode.IsLetter(r) {
+				letter = "[" + letter + strings.ToUpper(letter) + "]"
+			}
+			letters = append(letters, letter)
+		}
+		patterns = append(patterns, strings.Join(letters, "[-_ ]?"))
+	}
+	return strings.Join(patterns, "|")
+}
+
+// enumeration offers the canonical values for completion, and accepts their other spellings.
+func enumeration(allowed []string) map[string]any {
+	words := slices.Clone(allowed)
+	for _, value := range allowed {
+		words = append(words, synonyms[value]...)
+	}
+	forms := []any{map[string]any{"enum": allowed}, matching(caseless(words...))}
+	if slices.Contains(allowed, FirewallOn) {
+		forms = append(forms, map[string]any{"type": "boolean"})
+	}
+	return anyOf(forms...)
+}
+
+// withSpellings adds the other spellings of a field to p, the schema of its canonical form.
+func withSpellings(owner reflect.Type, f reflect.StructField, p map[string]any) map[string]any {
+	commas := func(pattern string) map[string]any { return matching(pattern + "( *, *" + pattern + ")*,?") }
+	completing := func(values []string) map[string]any { return anyOf(map[string]any{"enum": values}, p["items"]) }
+	mappingOf := func(value any, except ...string) map[string]any {
+		return map[string]any{"type": "object", "additionalProperties": value, "propertyNames": map[string]any{"not": map[string]any{"enum": except}}}
+	}
+	var whole []any // forms of the whole value
+	switch owner.Name() + "." + f.Name {
+	case "StaticNeighbor.CustomerAS", "StaticNeighbor.PeerAS":
+		whole = []any{matching(`[Aa][Ss] *[0-9]+`)}
+	case "Audit.MaxAge", "Audit.MaxSize":
+		whole = []any{matching("(" + quantityPattern + ")+")}
+	case "Opening.Port":
+		whole = []any{matching(`[0-9]+ *- *[0-9]+`)}
+	case "ElasticIP.Address":
+		whole = []any{matching(ipPattern)}
+	case "Kubernetes.FeatureGates", "NodeRule.Labels":
+		whole = []any{matching(`.+=.*`), listOf(matching(`.+=.*`))}
+	case "Kubernetes.PodSubnets", "Kubernetes.ServiceSubnets":
+		p["items"] = commas(ipPattern + "(" + maskPattern + "|" + rangePattern + ")")
+	case "StaticServer.Addresses":
+		p["items"] = anyOf(p["items"], matching(ipPattern+maskPattern))
+	case "Network.ElasticIPs":
+		p["items"] = anyOf(p["items"], matching(ipPattern+maskPattern+"?"))
+	case "NodeRule.Taints":
+		p["items"], whole = anyOf(p["items"], matching(`.+:.+`)), []any{mappingOf(matching(`.+`), "key", "value", "effect")}
+	case "Component.ExtraArgs", "EtcdOptions.ExtraArgs":
+		p["items"] = anyOf(p["items"], matching(`--.+|.+=.*`), mappingOf(map[string]any{"type": []string{"string", "number", "boolean", "array"}}, "name", "value"))
+	case "Upkeep.Window":
+		p["items"] = anyOf(p["items"], matching(`.*[0-9].*(-|–|[Tt][Oo]) *[0-9].*`))
+	case "Window.Days":
+		p["items"] = completing(weekdays)
+	case "Artifacts.Architectures":
+		p["items"] = completing(architectures)
+	case "AuditPolicy.OmitStages", "AuditRule.OmitStages":
+		p["items"] = completing(auditStages)
+	default:
+		if f.Type == reflect.SliceOf(addrType) {
+			p["items"] = commas(ipPattern + "(/32|/128|" + rangePattern + ")?")
+		} else if f.Type == reflect.SliceOf(prefixType) {
+			p["items"] = commas(ipPattern + "(" + maskPattern + "|" + rangePattern + ")?")
+		}
+	}
+	if f.Type.Kind() == reflect.Slice {
+		whole = append(whole, p["items"])
+	}
+	if len(whole) == 0 {
+		return p
+	}
+	return anyOf(append([]any{p}, whole...)...)
+}
 
 // of is the schema of a type.
 func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
-	text := func(pattern string) map[string]any {
-		p := map[string]any{"type": "string", "minLength": 1}
-		if pattern != "" {
-			p["pattern"] = pattern
-		}
-		return p
-	}
-	switch {
-	case t == prefixType:
-		return text(prefixPattern)
-	case t == addrType:
-		return text(ipPattern)
-	case t == durationType:
-		return text(`^([0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h))+$`)
-	case t == endpointType:
-		return map[string]any{"anyOf": []any{text(`^.+:[0-9]+$`), g.ref(t, v)}}
+	switch t {
+	case prefixType:
+		return matching(ipPattern + maskPattern)
+	case addrType:
+		return matching(ipPattern + "(/32|/128)?")
+	case durationType:
+		return matching("(" + quantityPattern + ")+")
+	case endpointType:
+		return anyOf(matching(`\S+`), g.ref(t, v))
 	}
 	switch t.Kind() {
 	case reflect.Struct:
 		return g.ref(t, v)
 	case reflect.Slice:
-		return map[string]any{"type": []string{"array", "null"}, "items": g.of(t.Elem(), reflect.Zero(t.Elem()))}
+		return listOf(g.of(t.Elem(), reflect.Zero(t.Elem())))
 	case reflect.Map:
 		return map[string]any{"type": []string{"object", "null"}, "additionalProperties": g.of(t.Elem(), reflect.Zero(t.Elem()))}
 	case reflect.Pointer:
@@ -162,9 +257,9 @@ func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
 	case reflect.Interface:
 		return map[string]any{}
 	case reflect.String:
-		return text("")
+		return map[string]any{"type": []string{"string", "number"}, "minLength": 1} // see isText
 	case reflect.Bool:
-		return map[string]any{"type": "boolean"}
+		return map[string]any{"type": []string{"boolean", "string"}, "pattern": "^(" + caseless("true", "false", "yes", "no", "on", "off") + ")$"}
 	}
 	most := float64(math.MaxInt32)
 	switch t.Kind() {
@@ -175,7 +270,7 @@ func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
 	case reflect.Int64:
 		most = 1 << 53
 	}
-	return map[string]any{"type": "integer", "minimum": 0, "maximum": most}
+	return map[string]any{"type": []string{"integer", "string"}, "pattern": "^[0-9]+$", "minimum": 0, "maximum": most}
 }
 
 func (g schemaMaker) ref(t reflect.Type, v reflect.Value) map[string]any {
@@ -241,10 +336,10 @@ func TestSchema(t *testing.T) {
 		}
 	}
 	for _, row := range []struct{ old, new string }{
-		{"expect: 5", "expct: 5"}, {"expect: 5", `expect: "5"`}, {"expect: 5", "expect: five"}, {"expect: 5", "expect: 5.5"}, {"expect: 5", "expect: -1"},
+		{"expect: 5", "expct: 5"}, {"expect: 5", "expect: five"}, {"expect: 5", "expect: 5.5"}, {"expect: 5", "expect: -1"},
 		{"    expect: 5\n", ""}, {"platform: packet", "platform: packt"}, {"kind: Cluster", "kind: Custer"}, {"muster/v1alpha1", "v1"},
-		{"metadata: {name: k8s-bgp}\n", ""}, {"name: k8s-bgp", "name: false"}, {"podSubnets: [172.16.0.0/12]", "podSubnets: 172.16.0.0/12"},
-		{"[172.16.0.0/12]", "[172.16.0.0]"}, {"[10.99.14.9, 10.99.14.11]", "[10.99.14.9/31]"}, {"147.75.194.92:6443", "147.75.194.92"},
+		{"metadata: {name: k8s-bgp}\n", ""}, {"name: k8s-bgp", "name: false"}, {"podSubnets: [172.16.0.0/12]", "podSubnets: private"},
+		{"[172.16.0.0/12]", "[172.16.0.0]"}, {"[10.99.14.9, 10.99.14.11]", "[10.99.14.9/31]"}, {"147.75.194.92:6443", "147.75.194.92 6443"},
 		{"on: control-planes", "on: workers"}, {"on: control-planes", "onn: control-planes"}, {"metadata: {url: \"http://169.254.169.254\"}", "metadata: {deadline: soon}"},
 		{"version: v1.36.3", "version: [v1.36.3]"}, {"  network:", "  ports: {gossip: 70000}\n  network:"}, {"metadata: {name", "secret: x\nmetadata: {name"},
 		{"  id: 5b0c6d1f9e2a47b88c3d4e5f60718293\n", ""},

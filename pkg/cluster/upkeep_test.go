@@ -45,8 +45,8 @@ func TestWindow(t *testing.T) {
 
 func TestUpkeepIsChecked(t *testing.T) {
 	for text, want := range map[string]string{
-		`window: [{days: [sat, sunday], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sunday" is not a valid day of the week (allowed: mon, tue, wed, thu, fri, sat, sun)`,
-		`window: [{from: "2am", to: "05:00"}]`:                        `spec.upkeep.window[0].from: "2am" is not a valid time of day (for example "02:00"; midnight is "00:00")`,
+		`window: [{days: [sat, sundae], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sundae" is not a valid day of the week (allowed: mon, tue, wed, thu, fri, sat, sun)`,
+		`window: [{from: "2xm", to: "05:00"}]`:                        `spec.upkeep.window[0].from: "2xm" is not a valid time of day (for example "02:00"; midnight is "00:00")`,
 		`window: [{from: "02:00", to: "02:00"}]`:                      "",
 		`window: [{from: "02:00", to: "05:00", zone: Berlin}]`:        `spec.upkeep.window[0].zone: "Berlin" is not a valid time zone (for example Europe/Berlin, or UTC)`,
 		`snapshots: {keep: 0}`:                                        `spec.upkeep.snapshots.keep: 0 is out of range (must be between 1 and 1000; the default is 28)`,

@@ -70,10 +70,8 @@ func (v *validator) extraArgs(at, program string, args []ExtraArg, own []ownArgs
 				why = o.why
 			}
 		}
-		switch bare := strings.TrimLeft(a.Name, "-"); {
+		switch {
 		case a.Name == "":
-		case bare != a.Name && argument.MatchString(bare):
-			v.errorf(p+".name", "use "+bare, "%q must not begin with dashes", abbreviate(a.Name))
 		case !argument.MatchString(a.Name):
 			v.errorf(p+".name", "use {name: v, value: \"4\"} for --v=4", "%q is not a valid flag name", abbreviate(a.Name))
 		case why != "":

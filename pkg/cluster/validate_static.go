@@ -202,6 +202,7 @@ func (v *validator) staticAddress(path string, a StaticAddress) {
 	case !g.IsValid():
 	case g == a.Address.Addr():
 		v.errorf(path+".gateway", "use the router's address in that subnet", "%s is the server's own address", g)
+	case a.isOnLink():
 	case !a.Address.Masked().Contains(g) && !g.IsLinkLocalUnicast():
 		v.errorf(path+".gateway", "use the router's address in that subnet, such as "+neighbourOf(a.Address).String()+"; also check the prefix length", "%s is not in %s, so the server cannot reach it", g, a.Address.Masked())
 	}

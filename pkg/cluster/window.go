@@ -3,12 +3,16 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"path"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 	_ "time/tzdata" // servers may have no time zone database, or one without the older names
 )
 
-// Window is a weekly recurring maintenance window.
+// Window is a weekly recurring maintenance window. It can also be written on one line, such as
+// "Sat,Sun 02:00-05:00 Europe/Berlin".
 type Window struct {
 	// Days are the days on which the window starts: mon, tue, wed, thu, fri, sat, sun. Default:
 	// every day.
@@ -108,17 +112,49 @@ func (v *validator) windows() {
 		v.distinct(p+".days", w.Days)
 		for key, text := range map[string]string{"from": w.From, "to": w.To} {
 			if _, err := time.Parse(timeOfDay, text); err != nil && text != "" {
-				v.errorf(p+"."+key, `for example "02:00"; midnight is "00:00"`, "%q is not a valid time of day", abbreviate(text))
+				v.errorf(p+"."+key, timeHint(text), "%q is not a valid time of day", abbreviate(text))
 			}
 		}
-		if _, err := time.LoadLocation(w.Zone); err != nil || w.Zone == "Local" {
-			// The operator's machine may know zones that a server does not. There, an unknown zone
-			// must hold up only the window.
-			report := v.errorf
-			if v.stored && err != nil {
-				report = v.warnf
-			}
-			report(p+".zone", "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(w.Zone))
+		v.zone(p+".zone", w.Zone)
+	}
+}
+
+// timeHint proposes the time of day that a number such as 2, 0230 or 2.30 may mean.
+func timeHint(text string) string {
+	for _, layout := range []string{"15", "15.04", "15h04", "15h", "1504", "15:04:05"} {
+		if t, err := time.Parse(layout, text); err == nil {
+			return fmt.Sprintf("use %q", t.Format(timeOfDay))
 		}
+	}
+	return `for example "02:00"; midnight is "00:00"`
+}
+
+// isLocalZone reports whether a name stands for a setting of the machine that reads it.
+func isLocalZone(name string) bool {
+	return slices.Contains([]string{"local", "localtime", "posixrules"}, strings.ToLower(path.Base(name)))
+}
+
+var utcOffset = regexp.MustCompile(`^(?i:UTC|GMT)? ?([+-])0?(1[0-2]|[1-9])(:?00)?$`)
+
+func (v *validator) zone(at, zone string) {
+	// The operator's machine may know zones that a server does not. There, an unknown zone
+	// must hold up only the window.
+	report := v.errorf
+	if v.stored {
+		report = v.warnf
+	}
+	_, err := time.LoadLocation(zone)
+	variant, name, _ := strings.Cut(zone, "/")
+	switch offset := utcOffset.FindStringSubmatch(zone); {
+	case isLocalZone(zone):
+		report(at, "use UTC, or a tz database name such as Europe/Berlin", "%q is a different time zone on each machine", abbreviate(zone))
+	case err == nil && (variant == "posix" || variant == "right"):
+		v.warnf(at, "use "+name, "%q is missing on many servers, where upgrades and reboots would be on hold", zone)
+	case err == nil:
+	case offset != nil:
+		sign := map[string]string{"+": "-", "-": "+"}[offset[1]]
+		report(at, "use Etc/GMT"+sign+offset[2]+"; the tz database inverts the sign, and only names such as Europe/Berlin follow daylight saving time", "%q is not a valid time zone", zone)
+	default:
+		report(at, "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(zone))
 	}
 }

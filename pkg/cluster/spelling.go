@@ -1,0 +1,268 @@
+package cluster
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+)
+
+// A spelling rewrites the other accepted forms of a value to the canonical one before the value
+// is decoded, so validation and rendering see only that. It leaves anything that it does not
+// understand unchanged, to be reported as the user wrote it. It also leaves values that an
+// earlier release accepted, such as a host name in upper case, so that they render as before.
+type spelling struct {
+	// whole rewrites the value of the key.
+	whole func(*yaml.Node) *yaml.Node
+	// element rewrites an element of a list of mappings to one element or several.
+	element func(*yaml.Node) []*yaml.Node
+	// split rewrites an element of a list of scalars to one element or several.
+	split func(string) []string
+	// word rewrites a scalar: the value of the key, or each element after split.
+	word func(string) string
+}
+
+// spellings are indexed by the Go names of type and field. Enumerations, addresses and prefixes
+// need no entry (see spellingOf), nor do numbers, booleans and durations (see decoder.scalar).
+var spellings = map[string]spelling{
+	"Metadata.Name":               {word: spellName},
+	"Spec.ID":                     {word: spellClusterID},
+	"Spec.Discovery":              {element: spellDiscovery},
+	"StaticServer.Addresses":      {element: spellStaticAddress},
+	"StaticMatch.MAC":             {word: spellMAC},
+	"StaticMatch.Address":         {word: spellAddress},
+	"StaticNeighbor.CustomerAS":   {word: spellASN},
+	"StaticNeighbor.PeerAS":       {word: spellASN},
+	"Servers.Electors":            {split: splitCommas, word: spellHardwareID},
+	"Eligible.List":               {whole: spellNameList},
+	"Enrol.Hardware":              {split: splitCommas, word: spellHardwareID},
+	"Join.CA":                     {word: spellKeyHash},
+	"Discovery.Subnet":            {word: spellSubnet},
+	"AgentSource.URLs":            {word: spellURL},
+	"AgentSource.SHA256":          {whole: spellDigests},
+	"Artifacts.Mirrors":           {word: spellMirror},
+	"Artifacts.Architectures":     {split: splitCommas, word: oneOf(architectures)},
+	"ArtifactVersions.Agent":      {word: spellVersion},
+	"ArtifactVersions.Containerd": {word: spellVersion},
+	"ArtifactVersions.Runc":       {word: spellVersion},
+	"ArtifactVersions.CNIPlugins": {word: spellVersion},
+	"ArtifactVersions.Crictl":     {word: spellVersion},
+	"ImageArchive.Name":           {word: spellName},
+	"ImageArchive.URLs":           {word: spellURL},
+	"SSH.AuthorizedKeys":          {whole: spellLines},
+	"Proxy.HTTP":                  {word: spellProxy},
+	"Proxy.HTTPS":                 {word: spellProxy},
+	"Proxy.NoProxy":               {split: splitRanges, word: spellPrefix},
+	"Trust.CAs":                   {split: func(text string) []string { return []string{text} }}, // PEM has spaces
+	"Kubernetes.Version":          {word: spellVersion},
+	"Kubernetes.Endpoint":         {whole: spellEndpoint},
+	"Kubernetes.PodSubnets":       {split: splitCommas, word: spellNetwork},
+	"Kubernetes.ServiceSubnets":   {split: splitCommas, word: spellNetwork},
+	"Kubernetes.DNSDomain":        {word: spellDomain},
+	"Kubernetes.CertSANs":         {split: splitCommas, word: spellDomain},
+	"Kubernetes.ImageRepository":  {word: spellImage},
+	"Kubernetes.FeatureGates":     {whole: spellPairs},
+	"CloudController.Addon":       {word: spellName},
+	"NodeRule.Labels":             {whole: spellPairs},
+	"NodeRule.Taints":             {whole: spellTaints, element: spellTaint},
+	"Component.ExtraArgs":         {whole: spellArgs, element: spellArg},
+	"EtcdOptions.ExtraArgs":       {whole: spellArgs, element: spellArg},
+	"ExtraArg.Name":               {word: spellFlag},
+	"ExtraVolume.Name":            {word: spellName},
+	"Audit.Policy":                {whole: withoutMetadata},
+	"Audit.MaxAge":                {word: spellDays},
+	"Audit.MaxSize":               {word: spellMegabytes},
+	"AuditPolicy.OmitStages":      {split: splitCommas, word: oneOf(auditStages)},
+	"AuditRule.OmitStages":        {split: splitCommas, word: oneOf(auditStages)},
+	"Network.ElasticIPs":          {element: spellElasticIP},
+	"ElasticIP.Address":           {word: spellSingleIP},
+	"BGP.Namespace":               {word: spellName},
+	"KubeVIP.Image":               {word: spellImage},
+	"Pool.Name":                   {word: spellName},
+	"Firewall.Allow":              {element: spellOpening},
+	"Addon.Name":                  {word: spellName},
+	"Addon.SHA256":                {word: spellDigest},
+	"AddonWait.Rollout":           {word: spellRollout},
+	"AddonWait.Of":                {word: spellObject},
+	"AddonWait.CRD":               {word: spellDomain},
+	"AddonWait.Namespace":         {word: spellName},
+	"Upkeep.Window":               {element: spellWindow},
+	"Window.Days":                 {split: splitDays},
+	"Window.From":                 {word: spellTime},
+	"Window.To":                   {word: spellEndTime},
+	"Window.Zone":                 {word: spellZone},
+	"Snapshots.Recipients":        {word: spellRecipient},
+}
+
+func spellingOf(owner reflect.Type, f reflect.StructField) spelling {
+	if s, ok := spellings[owner.Name()+"."+f.Name]; ok {
+		return s
+	}
+	switch f.Type {
+	case addrType:
+		return spelling{word: spellAddress}
+	case prefixType:
+		return spelling{word: spellPrefix}
+	case reflect.SliceOf(addrType):
+		return spelling{split: splitAddresses, word: spellAddress}
+	case reflect.SliceOf(prefixType):
+		return spelling{split: splitRanges, word: spellHostOrPrefix}
+	}
+	if allowed := f.Tag.Get("allowed"); allowed != "" {
+		return spelling{word: oneOf(strings.Fields(allowed))}
+	}
+	return spelling{}
+}
+
+// maxExpanded limits the list elements that ranges and other short forms add to one file. A
+// single IPv6 range can stand for 254 prefixes.
+const maxExpanded = 10_000
+
+// canonical returns the value of a field in its canonical form. New nodes have the position of
+// the text that they came from.
+func (d *decoder) canonical(n *yaml.Node, path string, owner reflect.Type, f reflect.StructField) *yaml.Node {
+	s := spellingOf(owner, f)
+	if !isRewritable(n) || d.stored && path == "spec.proxy.noProxy" { // earlier releases took a range for a host name
+		return n
+	}
+	if s.whole != nil {
+		n = s.whole(n)
+	}
+	if f.Type.Kind() != reflect.Slice {
+		return respelt(n, s.word)
+	}
+	if s.isElement(n, f.Type.Elem()) {
+		n = sequenceAt(n, n)
+	}
+	if n.Kind != yaml.SequenceNode {
+		return n
+	}
+	list := sequenceAt(n)
+	for i, item := range n.Content {
+		items := s.elements(item)
+		if d.expanded += len(items) - 1; d.expanded > maxExpanded && len(items) > 1 {
+			d.refuse(item, path, "use CIDRs instead of ranges", "the ranges and lists in this file expand to more than %d elements", maxExpanded)
+			return sequenceAt(n)
+		}
+		for _, item := range items {
+			if len(items) > 1 || len(list.Content) != i {
+				d.written[index(path, len(list.Content))] = index(d.writtenPath(path), i)
+			}
+			list.Content = append(list.Content, respelt(item, s.word))
+		}
+	}
+	return list
+}
+
+// isElement reports whether n, written in place of a list, can only be the list's one element.
+func (s spelling) isElement(n *yaml.Node, element reflect.Type) bool {
+	switch {
+	case n.Kind == yaml.MappingNode:
+		return containsOthers(element) && len(n.Content) > 0 && strings.IndexAny(n.Content[0].Value, "-"+typographicDashes) != 0
+	case !isWord(n) || strings.IndexAny(n.Value, typographicDashes) == 0:
+		return false
+	case containsOthers(element):
+		return s.elements(n)[0] != n
+	}
+	// A space or comma may separate elements, and a hyphen may be a list marker without its space.
+	return s.split != nil || !strings.ContainsAny(n.Value, " \t\n,;") && n.Value[0] != '-'
+}
+
+// elements returns the elements that one element stands for: at least one.
+func (s spelling) elements(n *yaml.Node) []*yaml.Node {
+	var nodes []*yaml.Node
+	if s.element != nil && isRewritable(n) {
+		nodes = s.element(n)
+	} else if s.split != nil && isWord(n) {
+		for _, text := range s.split(n.Value) {
+			nodes = append(nodes, respelt(n, func(string) string { return text }))
+		}
+	}
+	if len(nodes) == 0 {
+		return []*yaml.Node{n}
+	}
+	return nodes
+}
+
+// writtenPath translates a path in the canonical file to the path in the user's file. They differ
+// in a list in which an element stands for several.
+func (d *decoder) writtenPath(path string) string {
+	for p := path; p != ""; p = parent(p) {
+		if written, ok := d.written[p]; ok {
+			return written + path[len(p):]
+		}
+	}
+	return path
+}
+
+// asWritten gives problems the paths of the user's file. If several parts of one element have a
+// problem, only the first part's problems are kept.
+func (d *decoder) asWritten(problems []Problem) []Problem {
+	first := map[string]string{}
+	kept := problems[:0]
+	for _, p := range problems {
+		written := d.writtenPath(p.Path)
+		key := fmt.Sprint(p.Severity, " ", written)
+		if part, seen := first[key]; !seen || part == p.Path {
+			first[key], p.Path = p.Path, written
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+// isRewritable is false for the nodes that decoder.value must see as they are in order to refuse them.
+func isRewritable(n *yaml.Node) bool {
+	return n.Kind != yaml.AliasNode && n.Anchor == "" && n.Style&yaml.TaggedStyle == 0 && !strings.Contains(n.Value, privateKeyMark)
+}
+
+// isWord reports whether n is a scalar with text that may be rewritten.
+func isWord(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && isText(n) && n.Value != "" && isRewritable(n)
+}
+
+func respelt(n *yaml.Node, word func(string) string) *yaml.Node {
+	if word != nil && isWord(n) {
+		if text := word(n.Value); text != n.Value {
+			return wordAt(n, text)
+		}
+	}
+	return n
+}
+
+func wordAt(at *yaml.Node, text string) *yaml.Node {
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: at.Style, Value: text, Line: at.Line, Column: at.Column}
+}
+
+func sequenceAt(at *yaml.Node, content ...*yaml.Node) *yaml.Node {
+	return &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: content, Line: at.Line, Column: at.Column}
+}
+
+// mappingAt makes a mapping of keys and values, which alternate in pairs.
+func mappingAt(at *yaml.Node, pairs ...string) *yaml.Node {
+	m := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: at.Line, Column: at.Column}
+	for _, text := range pairs {
+		m.Content = append(m.Content, wordAt(at, text))
+	}
+	return m
+}
+
+// valueIndex returns the index in n.Content of a key's value, or -1.
+func valueIndex(n *yaml.Node, key string) int {
+	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+		if n.Content[i].Value == key {
+			return i + 1
+		}
+	}
+	return -1
+}
+
+// withValue returns a copy of a mapping in which the value at an index is replaced.
+func withValue(n *yaml.Node, i int, value *yaml.Node) *yaml.Node {
+	m := mappingAt(n)
+	m.Content = slices.Clone(n.Content)
+	m.Content[i] = value
+	return m
+}

@@ -76,7 +76,7 @@ func network(server cluster.StaticServer, dns []netip.Addr) []byte {
 		if is4 {
 			to = "0.0.0.0/0"
 		}
-		if is4 && !a.Address.Contains(a.Gateway) {
+		if !a.Address.Contains(a.Gateway) && (is4 || !a.Gateway.IsLinkLocalUnicast()) {
 			onLink = ", on-link: true"
 		}
 		addresses = append(addresses, a.Address)

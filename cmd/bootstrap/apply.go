@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -9,13 +10,12 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 const applyHelp = `bootstrap apply applies a changed cluster file to a running cluster. Run it on any control
@@ -135,8 +135,10 @@ func readShared(in io.Reader, file string) (string, error) {
 		defer f.Close()
 		in = f
 	}
-	data, err := io.ReadAll(io.LimitReader(in, cluster.SpecMax+1))
-	if err != nil {
+	data, err := input.Read(name, in, cluster.SpecMax)
+	if err = cmp.Or(err, input.CheckValues(name, data)); errors.Is(err, input.ErrTooLarge) {
+		return "", fmt.Errorf("%w, and specify large add-ons by url and sha256", err)
+	} else if err != nil {
 		return "", fmt.Errorf("cannot read the cluster file: %w", err)
 	}
 	if bytes.Contains(cluster.Text(data), []byte(cluster.Hidden)) {
@@ -152,7 +154,7 @@ func readShared(in io.Reader, file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if len(text) > cluster.SpecMax || len(data) > cluster.SpecMax {
+	if len(text) > cluster.SpecMax {
 		return "", cli.Exit(cli.Data, fmt.Errorf("%s exceeds %d bytes, including the files that it references: specify add-ons by url and sha256 instead", name, cluster.SpecMax))
 	}
 	return string(text), nil
@@ -161,10 +163,12 @@ func readShared(in io.Reader, file string) (string, error) {
 // besides is what lies beside a cluster file: what it names, and its lock file, which
 // pins the agent and Kubernetes. That of standard input is here, without a lock file.
 func besides(file string) (cluster.Beside, []cluster.Problem) {
-	beside := cluster.Beside{Read: func(path string) ([]byte, error) { return os.ReadFile(filepath.Join(filepath.Dir(file), path)) }}
-	path := strings.TrimSuffix(strings.TrimSuffix(file, ".yaml"), ".yml") + ".lock.yaml"
-	data, err := os.ReadFile(path)
-	if err != nil {
+	beside := cluster.Beside{Read: input.Included(file)}
+	path := input.LockPath(file)
+	data, err := input.ReadDocument(path)
+	if errors.Is(err, input.ErrTooLarge) {
+		return beside, []cluster.Problem{{File: path, Line: 1, Col: 1, Severity: cluster.SeverityError, Message: err.Error(), Hint: "create it with `userdata lock`"}}
+	} else if err != nil {
 		return beside, nil
 	}
 	lock, problems := cluster.ParseLock(path, data)

@@ -13,6 +13,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bake"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/units"
@@ -156,8 +157,10 @@ func (o *bakeOptions) runVerify(ctx context.Context, stdout io.Writer, pins []cl
 
 // readLock reads a lock file; what is wrong with it is said as userdata check does.
 func readLock(path string) ([]cluster.Pin, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
+	data, err := input.ReadDocument(path)
+	if errors.Is(err, input.ErrTooLarge) {
+		return nil, err
+	} else if err != nil {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("cannot read the lock file: %w; create it with userdata lock", err))
 	}
 	lock, problems := cluster.ParseLock(path, data)

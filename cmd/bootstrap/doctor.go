@@ -8,13 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/member"
@@ -72,13 +72,18 @@ var doctorCommand = cli.Command{
 
 // clusterToCheck is the server's file, or an operator's, or none.
 func clusterToCheck(path string) (cluster.Cluster, error) {
-	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) && path == layout.ClusterFile {
+	data, err := input.ReadDocument(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && path == layout.ClusterFile:
 		return cluster.Cluster{Spec: cluster.Spec{Platform: cluster.PlatformAuto}}, nil
+	case errors.Is(err, input.ErrTooLarge):
+		return cluster.Cluster{}, cli.Exit(cli.Config, err)
+	case err != nil || path == layout.ClusterFile:
+		return readEffective(path)
 	}
-	c, unread := readEffective(path)
-	if unread == nil || err != nil || path == layout.ClusterFile {
-		return c, unread
+	// A pipe cannot be read twice.
+	if c, problems := cluster.ParseServer(path, data); cluster.Err(problems) == nil {
+		return c, nil
 	}
 	beside, _ := besides(path) // the checks need no lock file
 	c, problems := cluster.ParseSpec(path, data, beside)

@@ -9,6 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/metadata"
@@ -17,7 +18,13 @@ import (
 // readCluster reads this server's copy of the cluster file. What is wrong with it
 // no restart can cure: exit 78 with every problem and its place.
 func readCluster(path string) (cluster.Cluster, error) {
-	data, err := os.ReadFile(path)
+	data, err := input.ReadFile(path, input.MaxDocument)
+	if err == nil && path != layout.ClusterFile { // a server keeps running with a file that an earlier release accepted
+		err = input.CheckValues(path, data)
+	}
+	if errors.Is(err, input.ErrTooLarge) {
+		return cluster.Cluster{}, cli.Exit(cli.Config, err)
+	}
 	if errors.Is(err, os.ErrPermission) {
 		return cluster.Cluster{}, cli.Exit(cli.Permission, fmt.Errorf("cannot read the cluster file: %w (it contains the cluster secret; run the command as root)", err))
 	}
@@ -43,7 +50,7 @@ func readEffective(path string) (cluster.Cluster, error) {
 
 // storedDevice reads the metadata that the agent keeps.
 func storedDevice(path string) (device.Device, error) {
-	data, err := os.ReadFile(path)
+	data, err := input.ReadState(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return device.Device{}, cli.Exit(cli.Unavailable, fmt.Errorf("cannot read the stored metadata: %w (the agent stores it once the metadata service responds; see bootstrap status)", err))

@@ -73,7 +73,7 @@ var leaveCommand = cli.Command{
 		l := leave{pause: sleepFor}
 		l.flags(set)
 		set.BoolVar(&l.noDrain, "no-drain", false, "do not drain the node first")
-		set.DurationVar(&l.drainTimeout, "drain-timeout", 5*time.Minute, "how long to wait for the drain to finish")
+		cli.DurationVar(set, &l.drainTimeout, "drain-timeout", 5*time.Minute, "the `time` to wait for the drain to finish")
 		set.String("o", "text", "the output `format`: text or json")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			if l.drainTimeout <= 0 {

@@ -49,15 +49,16 @@ type approveAct struct {
 var approveCommand = act("approve", "admit a server that is waiting for approval", approveHelp, 1, func(set *flag.FlagSet) func(string) (approveAct, error) {
 	ca := set.String("ca", "", "trust the cluster whose CA has this `hash`")
 	return func(hw string) (approveAct, error) {
+		hw = hardwareID(hw)
 		switch {
 		case (hw == "") == (*ca == ""):
 			return approveAct{}, errors.New("specify exactly one of a fingerprint, a hardware ID or --ca")
-		case member.IsFingerprint(strings.ToLower(hw)):
-			return approveAct{Fingerprint: strings.ToLower(hw)}, nil
+		case member.IsFingerprint(lower(hw)):
+			return approveAct{Fingerprint: lower(hw)}, nil
 		case hw != "" && (len(hw) != 32 || strings.Trim(hw, "0123456789abcdef") != ""):
 			return approveAct{}, fmt.Errorf("invalid argument %q: must be a fingerprint (such as 5f1c-9a2e-07bd-44c3-e618) or a hardware ID (32 hex digits, the hw field of bootstrap status -o json)", hw)
 		}
-		return approveAct{HW: hw, CA: *ca}, nil
+		return approveAct{HW: hw, CA: cli.CAHash(*ca)}, nil
 	}
 })
 
@@ -121,7 +122,7 @@ func memberAct(name, summary, help string) cli.Command {
 			if whom == "" {
 				return removeAct{}, fmt.Errorf("specify the name of the member to %s (bootstrap status lists the names)", name)
 			}
-			return removeAct{whom}, nil
+			return removeAct{lower(whom)}, nil
 		}
 	})
 }

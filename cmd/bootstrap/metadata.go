@@ -17,6 +17,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/metadata"
@@ -171,18 +172,9 @@ func readDocuments(platform, path string) (shape.Documents, error) {
 	}
 	docs := shape.Documents{}
 	if !info.IsDir() {
-		docs[s.Documents[0]], err = os.ReadFile(path)
+		docs[s.Documents[0]], err = input.ReadFile(path, input.MaxDocument)
 	} else {
-		err = filepath.WalkDir(path, func(file string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() {
-				return err
-			}
-			name, err := filepath.Rel(path, file)
-			if err == nil {
-				docs[filepath.ToSlash(name)], err = os.ReadFile(file)
-			}
-			return err
-		})
+		docs, err = readDirectory(s, path)
 	}
 	if err != nil {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("--file: %w", err))
@@ -191,6 +183,30 @@ func readDocuments(platform, path string) (shape.Documents, error) {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("--file %s does not contain %s; use this directory instead: %s", path, s.Documents[0], filepath.Join(path, at)))
 	}
 	return docs, nil
+}
+
+// maxEntries stops the search of a directory that is not a seed or a config drive.
+const maxEntries = 10_000
+
+// readDirectory lists every file, but reads only the platform's documents: a seed disk also has the agent.
+func readDirectory(s shape.Shape, dir string) (shape.Documents, error) {
+	docs, entries := shape.Documents{}, 0
+	read := input.Shared("all metadata documents", input.MaxIncluded)
+	return docs, filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
+		if entries++; entries > maxEntries {
+			return fmt.Errorf("%s %w of %d entries; specify the directory that contains %s", dir, input.ErrTooLarge, maxEntries, s.Documents[0])
+		}
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		name, err := filepath.Rel(dir, file)
+		name = filepath.ToSlash(name)
+		docs[name] = nil
+		if err == nil && (s.Name == cluster.PlatformEC2 || slices.Contains(s.Documents, name)) { // EC2 has a file for each value
+			docs[name], err = read(file)
+		}
+		return err
+	})
 }
 
 // deeper is the directory that has a document where it is not among the first ones, as

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"flag"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/election"
@@ -72,7 +74,7 @@ var supersedeCommand = act("supersede", "replace a lost server that was elected 
 		if *epoch < 0 || *dead == "" {
 			return supersedeAct{}, errors.New("--epoch and --confirm-dead are required (bootstrap status shows their values)")
 		}
-		return supersedeAct{Epoch: uint64(*epoch), Dead: *dead, Lose: *lose}, nil
+		return supersedeAct{Epoch: uint64(*epoch), Dead: hardwareID(*dead), Lose: strings.Join(slices.Sorted(slices.Values(nodeNames(*lose))), ",")}, nil
 	}
 })
 

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
@@ -59,8 +61,8 @@ Examples:
 ` + restoreCodes
 
 const restoreCodes = `
-Exit codes: 0 success, 1 the restore is approved but has not finished, 64 usage error, 69 the
-agent is not responding, 77 refused or not root.
+Exit codes: 0 success, 1 the restore is approved but has not finished, 64 usage error, 65 a file
+is too large or is not a snapshot, 69 the agent is not responding, 77 refused or not root.
 `
 
 // restoreReply is the agent's answer to an order, and what -o json prints.
@@ -111,7 +113,7 @@ func restoreFlags(forced bool) func(*flag.FlagSet) cli.Run {
 		set.StringVar(&o.From, "from", "", "the `source` to restore from: \"survivor\" (this server's etcd data), a snapshot name or a file (default: the most recent data)")
 		set.StringVar(&o.key, "key", "", "your age identity `file`")
 		set.Func("confirm-dead", "comma-separated `names` of the servers you powered off", func(names string) error {
-			o.Dead = append(o.Dead, strings.Fields(strings.ReplaceAll(names, ",", " "))...)
+			o.Dead = append(o.Dead, nodeNames(names)...)
 			return nil
 		})
 		if o.Forced = forced; !forced {
@@ -126,13 +128,22 @@ func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (er
 		return cli.Wrong(errors.New("--cancel cannot be combined with --from, --key or --confirm-dead"))
 	}
 	if o.key != "" {
-		if o.Key, err = os.ReadFile(o.key); err != nil { // not shown: it may be the key itself
-			return cli.Wrong(fmt.Errorf("--key must be the path of an age identity file, as written by age-keygen: %w", errors.Unwrap(err)))
+		key, err := input.ReadFile(o.key, input.MaxKey)
+		if unreadable, ok := errors.AsType[*fs.PathError](err); ok { // the path is not shown: it may be the key itself
+			return cli.Wrong(fmt.Errorf("--key must be the path of an age identity file, as written by age-keygen: %w", unreadable.Err))
+		} else if err != nil {
+			return fmt.Errorf("--key: %w", err)
 		}
+		o.Key = input.TrimLines(cluster.Text(key))
+	}
+	if _, err := os.Stat(o.From); err != nil && lower(o.From) == agent.FromSurvivor {
+		o.From = agent.FromSurvivor
 	}
 	if _, err := os.Stat(o.From); err == nil && o.From != agent.FromSurvivor || strings.Contains(o.From, "/") {
 		staged, remove, err := machine.StageSnapshot(o.From)
-		if err != nil {
+		if errors.Is(err, bootstrap.ErrInvalid) || errors.Is(err, input.ErrTooLarge) {
+			return fmt.Errorf("--from: %w", err)
+		} else if err != nil {
 			return cli.Wrong(fmt.Errorf("--from: %w", err))
 		}
 		defer remove() //nolint:errcheck // it is encrypted

@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/member"
@@ -98,7 +98,7 @@ var rotateCommand = cli.Command{
 }
 
 func (o *rotateOptions) run(ctx context.Context, s cli.Streams, words []string) error {
-	step := strings.Join(words, "")
+	step := lower(strings.Join(words, ""))
 	if step == rotateEncryption {
 		return keyRotation{o.request, s, sleepFor}.run(ctx)
 	}
@@ -139,9 +139,9 @@ func readNewSecret(stdin io.Reader, path string) (cluster.Secret, error) {
 	var data []byte
 	var err error
 	if path == "-" {
-		data, err = io.ReadAll(io.LimitReader(stdin, 64<<10))
+		data, err = input.Read("<stdin>", stdin, input.MaxKey)
 	} else {
-		data, err = os.ReadFile(path)
+		data, err = input.ReadFile(path, input.MaxKey)
 	}
 	if err != nil {
 		return "", cli.Exit(cli.Data, fmt.Errorf("cannot read the new secret: %w", err))

@@ -21,7 +21,8 @@ import (
 // withWatch declares the flags that repeat status. Without --watch, it runs once.
 func withWatch(set *flag.FlagSet, wide *bool, once cli.Run) cli.Run {
 	watch := set.Bool("watch", false, "refresh every two seconds")
-	timeout := set.Duration("timeout", 0, "with --watch, exit as soon as the cluster is healthy, or after this `time`")
+	timeout := new(time.Duration)
+	cli.DurationVar(set, timeout, "timeout", 0, "with --watch, exit as soon as the cluster is healthy, or after this `time`")
 	return func(ctx context.Context, s cli.Streams, words []string) error {
 		switch {
 		case *timeout < 0 || *timeout > 0 && !*watch:

@@ -8,14 +8,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/userdata"
 )
 
@@ -105,7 +104,7 @@ func parseBeside(file, lockFile, name string, data []byte, formed bool) (cluster
 
 // besides reads what a cluster file names from where it is; that of standard input is here.
 func besides(file string) cluster.Beside {
-	return cluster.Beside{Read: func(path string) ([]byte, error) { return os.ReadFile(filepath.Join(filepath.Dir(file), path)) }}
+	return cluster.Beside{Read: input.Included(file)}
 }
 
 // readCluster reads a cluster file, and says what it is called.
@@ -115,9 +114,11 @@ func readCluster(s cli.Streams, file string) (string, []byte, error) {
 	var err error
 	if file == "-" {
 		name = "<stdin>"
-		data, err = io.ReadAll(s.In)
+		if data, err = input.Read(name, s.In, input.MaxDocument); err == nil {
+			err = input.CheckValues(name, data)
+		}
 	} else {
-		data, err = os.ReadFile(file)
+		data, err = input.ReadDocument(file)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		err = cli.Exit(cli.Data, fmt.Errorf("%s does not exist; specify the cluster file with -f, or create one with userdata init NAME", file))

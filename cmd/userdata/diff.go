@@ -10,6 +10,7 @@ import (
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/userdata"
 )
 
@@ -60,7 +61,7 @@ Exit codes: 0 success, 1 a file cannot be read or the files differ (--exit-code)
 // readEither reads a cluster file, with its lock file when there is one, or
 // user-data.
 func readEither(s cli.Streams, file string) (cluster.Cluster, error) {
-	name, data, err := readLimited(s, file)
+	name, data, err := readLimited(s, file, input.MaxUserData)
 	if err != nil {
 		return cluster.Cluster{}, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // downloadDir holds verified files, named by their sha256. An interrupted download is kept as
@@ -17,7 +18,7 @@ import (
 type downloadDir string
 
 // maxDownload keeps a response that never ends from filling the disk.
-const maxDownload = 64 << 30
+const maxDownload = input.MaxArchive
 
 // openDownloads returns the download cache. If that is not writable, as in some CI jobs, it
 // returns a temporary directory, which cleanup removes.

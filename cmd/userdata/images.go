@@ -20,6 +20,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // withImages adds every container image of the cluster to a lock, and their archives, which
@@ -109,11 +110,13 @@ func (l locker) manifests(ctx context.Context, a cluster.Addon) (string, error) 
 		if err != nil {
 			return "", err
 		}
-		data, err := os.ReadFile(l.source.downloads.path(a.SHA256))
+		data, err := input.ReadFile(l.source.downloads.path(a.SHA256), input.MaxManifests)
 		return string(data), err
 	case a.File != "":
-		data, err := os.ReadFile(filepath.Join(l.source.from, a.File))
-		if err != nil {
+		data, err := input.ReadFile(filepath.Join(l.source.from, a.File), input.MaxManifests)
+		if errors.Is(err, input.ErrTooLarge) {
+			return "", err
+		} else if err != nil {
 			return "", fmt.Errorf("%w; the add-on refers to a file in the server image: copy the file to the same path on this machine, or under the --from directory", err)
 		}
 		return string(data), nil

@@ -58,7 +58,7 @@ or the inventory or an SSH key is invalid or missing.
 			if err != nil {
 				return err
 			}
-			o.Name = names[0]
+			o.Name = strings.ToLower(names[0])
 			return initialise(s, *dir, o)
 		}
 	},

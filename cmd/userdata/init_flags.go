@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"flag"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // siteFlags declares the flags of init that describe the site. The returned function validates them,
@@ -49,7 +51,7 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 			return o, cli.Exit(cli.Usage, err)
 		}
 		if *inventoryFile != "" {
-			list, err := readInitFile("--inventory", *inventoryFile, inventory.Read)
+			list, err := readInventory(*inventoryFile)
 			if err != nil {
 				return o, err
 			}
@@ -58,10 +60,15 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 			}
 			o.Inventory = list.Servers
 		}
+		readKeys := input.Shared("all --ssh-key files", input.MaxKey)
 		for _, file := range keyFiles {
-			keys, err := readInitFile("--ssh-key", file, scaffold.ReadSSHKeys)
+			data, err := readKeys(file)
 			if err != nil {
-				return o, err
+				return o, cli.Exit(cli.Data, fmt.Errorf("--ssh-key: %w", err))
+			}
+			keys, err := scaffold.ReadSSHKeys(file, bytes.NewReader(data))
+			if err != nil {
+				return o, cli.Exit(cli.Data, err)
 			}
 			o.SSHKeys = append(o.SSHKeys, keys...)
 		}
@@ -122,14 +129,14 @@ func checkReachable(warnings io.Writer, flagName, value, example string) error {
 	return nil
 }
 
-func readInitFile[T any](flagName, path string, read func(string, io.Reader) (T, error)) (content T, err error) {
+func readInventory(path string) (list inventory.Inventory, err error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return content, cli.Exit(cli.Data, fmt.Errorf("%s: %w", flagName, err))
+		return list, cli.Exit(cli.Data, fmt.Errorf("--inventory: %w", err))
 	}
 	defer f.Close()
-	if content, err = read(path, f); err != nil {
-		return content, cli.Exit(cli.Data, err)
+	if list, err = inventory.Read(path, f); err != nil {
+		return list, cli.Exit(cli.Data, err)
 	}
-	return content, nil
+	return list, nil
 }

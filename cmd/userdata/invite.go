@@ -67,7 +67,7 @@ func (i *invite) keyFlag(set *flag.FlagSet) {
 
 func (i *invite) flags(set *flag.FlagSet) {
 	i.keyFlag(set)
-	set.DurationVar(&i.lasts, "for", 0, "add an invitation that expires after this `time`, such as 48h; requires --join and --servers")
+	cli.DurationVar(set, &i.lasts, "for", 0, "add an invitation that expires after this `time`, such as 48h or 2d; requires --join and --servers")
 	set.IntVar(&i.servers, "servers", 0, "the `number` of servers that the invitation admits")
 }
 

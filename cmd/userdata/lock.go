@@ -15,6 +15,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 var lockCommand = cli.Command{
@@ -78,7 +79,7 @@ or lock file is invalid or missing, or a file fails verification.
 				return cli.Exit(cli.Usage, errors.New("--check and --list are mutually exclusive"))
 			}
 			l := locker{Streams: s, check: *check, images: *images, update: *update, source: newSource(*from)}
-			l.source.registry, l.source.progress = *registry, newLockProgress(s.Err)
+			l.source.registry, l.source.progress = strings.ToLower(*registry), newLockProgress(s.Err)
 			l.Err = l.source.progress
 			return l.run(ctx, named, *lock, *list)
 		}
@@ -94,7 +95,7 @@ func lockPath(file, given string) string {
 	if given != "" || file == "-" {
 		return given
 	}
-	return strings.TrimSuffix(strings.TrimSuffix(file, ".yaml"), ".yml") + ".lock.yaml"
+	return input.LockPath(file)
 }
 
 // loadLock reads the lock file of a cluster file; one that was not named need not
@@ -104,7 +105,7 @@ func loadLock(file, given string) (l cluster.Lock, found bool, problems []cluste
 	if path == "" {
 		return l, false, nil, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := input.ReadDocument(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if given == "" {
 			return l, false, nil, nil
@@ -136,7 +137,7 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	}
 	// Commands that only read call it an error when the named file is missing.
 	was, _, problems, err := loadLock(file, given)
-	if err != nil && cli.CodeOf(err) != cli.Data {
+	if err != nil && cli.CodeOf(err) != cli.Data || errors.Is(err, input.ErrTooLarge) {
 		return err
 	}
 	if show(l.Err, problems) > 0 && !list {
@@ -229,7 +230,7 @@ func (l locker) list(spec cluster.Spec, wanted []cluster.Artifact) error {
 
 // conclude writes the lock file, or says whether it is right.
 func (l locker) conclude(path string, data []byte, made cluster.Lock) error {
-	old, err := os.ReadFile(path)
+	old, err := input.ReadDocument(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/userdata"
@@ -79,7 +79,7 @@ or missing, or the user-data is too large.
 		limit := limitFlag(set)
 		set.StringVar(&r.role, "role", "", "render for servers with this `ROLE`: control-plane or worker")
 		set.StringVar(&r.server, "server", "", "render only for the server with this `hostname`")
-		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line), or pass \"spec\" to use spec.static")
+		set.StringVar(&r.list, "per-server", "", "render for each server in this `file` (one HOSTNAME [ROLE] per line, or a CSV file with a header), or pass \"spec\" to use spec.static")
 		set.StringVar(&r.dir, "output-dir", "", "the `directory` to write to, one file per server")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -151,6 +151,7 @@ var renderFormats = slices.Concat(userdata.Formats, []userdata.Format{userdata.T
 
 // check refuses a command line that contradicts itself.
 func (r *renderFlags) check() error {
+	r.ca = cli.CAHash(r.ca)
 	if err := cmp.Or(checkJoin(r.join, r.ca), r.invite.check(r.join)); err != nil {
 		return err
 	}
@@ -193,17 +194,17 @@ func (r *renderFlags) check() error {
 }
 
 func limitFlag(set *flag.FlagSet) *string {
-	return set.String("limit", userdata.Any.Name, "the maximum `size` in bytes, or a platform whose limit applies, such as ec2 or openstack")
+	return set.String("limit", userdata.Any.Name, "the maximum `size`, such as 16384 or 16KiB, or a platform whose limit applies, such as ec2 or openstack")
 }
 
 // limited is the platform that --limit means.
 func limited(limit string) (userdata.Platform, error) {
-	if n, err := strconv.Atoi(limit); err == nil && n > 0 {
-		return userdata.AtMost(n), nil
+	if n, err := input.Size(limit); err == nil && n > 0 {
+		return userdata.AtMost(int(n)), nil
 	}
 	p, err := userdata.PlatformNamed(limit)
 	if err != nil {
-		return p, cli.Exit(cli.Usage, fmt.Errorf("--limit: expected a number of bytes, or a platform: %w", err))
+		return p, cli.Exit(cli.Usage, fmt.Errorf("--limit: expected a size, such as 16384 or 16KiB, or a platform: %w", err))
 	}
 	return p, nil
 }
@@ -217,7 +218,7 @@ func checkJoin(join bool, ca string) error {
 	case join && ca == "":
 		return cli.Exit(cli.Usage, errors.New("--join requires --ca, the cluster CA hash; "+where))
 	case join && !cluster.IsCAHash(ca):
-		return cli.Exit(cli.Usage, fmt.Errorf("--ca %q: expected sha256: and 64 lower-case hex digits; %s", ca, where))
+		return cli.Exit(cli.Usage, fmt.Errorf("--ca %q: expected sha256: and 64 hex digits; %s", ca, where))
 	}
 	return nil
 }
@@ -268,8 +269,12 @@ func (r *renderFlags) load(ctx context.Context, s cli.Streams) (cluster.Cluster,
 		return c, err
 	}
 	warnOfReaders(s.Err, c)
+	total := 0
 	for _, file := range r.withFiles {
-		name, data, err := readLimited(s, file)
+		name, data, err := readLimited(s, file, input.MaxDocument)
+		if total += len(data); total > input.MaxDocument {
+			err = fmt.Errorf("%s %w of %s for all --with files together", name, input.ErrTooLarge, input.FormatSize(input.MaxDocument))
+		}
 		if err != nil {
 			return c, fmt.Errorf("--with: %w", err)
 		}

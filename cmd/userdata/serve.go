@@ -69,7 +69,7 @@ or missing.
 			}
 			ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM)
 			defer stop()
-			return runServe(ctx, s, r, *listen)
+			return runServe(ctx, s, r, strings.ToLower(*listen))
 		}
 	},
 }

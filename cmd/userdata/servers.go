@@ -7,15 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
-	"unicode"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/inventory"
 	"github.com/mustermetal/muster/cmd/userdata/internal/seed"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/userdata"
@@ -24,8 +24,7 @@ import (
 // fromSpec is the list of servers that the cluster file has itself.
 const fromSpec = "spec"
 
-// hostname is what a server may be called: also the name of a file.
-var hostname = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$`)
+var hostname = inventory.Hostname
 
 // readServers reads the list that --per-server names.
 func readServers(s cli.Streams, list string, c cluster.Cluster) ([]userdata.Server, error) {
@@ -37,14 +36,14 @@ func readServers(s cli.Streams, list string, c cluster.Cluster) ([]userdata.Serv
 		}
 		return out, nil
 	case "-":
-		return parseServers("<stdin>", s.In)
+		return parseServers(s, "<stdin>", s.In)
 	}
 	f, err := os.Open(list)
 	if err != nil {
 		return nil, cli.Exit(cli.Data, fmt.Errorf("--per-server: %w", err))
 	}
 	defer f.Close()
-	return parseServers(list, f)
+	return parseServers(s, list, f)
 }
 
 // staticServers returns the servers in spec.static that have a hostname.
@@ -57,48 +56,20 @@ func staticServers(c cluster.Cluster) (out []userdata.Server) {
 	return out
 }
 
-// between says that r stands between words, or around them: in lists that spreadsheets save, too.
-func between(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`,;"`, r) }
-
-// parseServers reads one server a line: HOSTNAME [ROLE]; # begins a comment.
-func parseServers(name string, r io.Reader) ([]userdata.Server, error) {
-	data, err := io.ReadAll(r)
-	if err != nil {
-		return nil, fmt.Errorf("reading %s: %w", name, err)
+func parseServers(s cli.Streams, name string, r io.Reader) (servers []userdata.Server, err error) {
+	list, err := inventory.ReadList(name, r)
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+		return nil, err
+	} else if err != nil {
+		return nil, cli.Exit(cli.Data, err)
 	}
-	var out []userdata.Server
-	seen := map[string]int{}
-	n := 0
-	for line := range strings.SplitSeq(string(cluster.Text(data)), "\n") {
-		n++
-		text, _, _ := strings.Cut(line, "#")
-		words := strings.FieldsFunc(text, between)
-		if len(words) == 0 {
-			continue
-		}
-		wrong := func(format string, args ...any) error {
-			return cli.Exit(cli.Data, fmt.Errorf("%s:%d: "+format, append([]any{name, n}, args...)...))
-		}
-		key := strings.ToLower(words[0])
-		server := userdata.Server{Name: words[0]}
-		if len(words) > 1 {
-			server.Role = member.Role(strings.ToLower(words[1]))
-		}
-		switch {
-		case len(words) > 2 || server.Role != member.NoRole && !isRole(server.Role):
-			return nil, wrong("%q: expected HOSTNAME, optionally followed by control-plane or worker", strings.Join(words, " "))
-		case !hostname.MatchString(words[0]):
-			return nil, wrong("%q is not a valid hostname: use letters, digits, hyphens and dots", words[0])
-		case seen[key] > 0:
-			return nil, wrong("%s is already listed on line %d", words[0], seen[key])
-		}
-		seen[key] = n
-		out = append(out, server)
+	for _, warning := range list.Warnings {
+		fmt.Fprintf(s.Err, "userdata render: warning: %s\n", warning)
 	}
-	if len(out) == 0 {
-		return nil, cli.Exit(cli.Data, fmt.Errorf("%s lists no servers; add one hostname per line", name))
+	for _, entry := range list.Entries {
+		servers = append(servers, userdata.Server{Name: entry.Name, Role: entry.Role})
 	}
-	return out, nil
+	return servers, nil
 }
 
 func isRole(r member.Role) bool { return r == member.ControlPlane || r == member.Worker }
@@ -214,7 +185,7 @@ func (r renderFlags) writeFiles(c cluster.Cluster, servers []userdata.Server) er
 
 // replaceFile writes a file whole; whoever has the old one open keeps it.
 func replaceFile(path string, data []byte, mode os.FileMode) error {
-	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
+	if old, err := input.ReadFile(path, int64(len(data))); err == nil && bytes.Equal(old, data) {
 		return os.Chmod(path, mode)
 	}
 	return replace(path, data, mode)

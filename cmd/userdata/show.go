@@ -7,7 +7,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 	"github.com/mustermetal/muster/cmd/userdata/internal/iso"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/userdata"
 )
 
@@ -68,8 +68,7 @@ func readRendered(s cli.Streams, file string) (cluster.Cluster, error) {
 }
 
 // readLimited reads a file of limited size, or the user-data in an image from render --format iso.
-func readLimited(s cli.Streams, file string) (name string, data []byte, err error) {
-	const most = 16 << 20 // twice what compressed user-data may unpack to
+func readLimited(s cli.Streams, file string, limit int64) (name string, data []byte, err error) {
 	name, in := "<stdin>", s.In
 	if file != "-" {
 		f, err := os.Open(file)
@@ -84,9 +83,8 @@ func readLimited(s cli.Streams, file string) (name string, data []byte, err erro
 			in = inside
 		}
 	}
-	data, err = io.ReadAll(io.LimitReader(in, most+1))
-	if err == nil && len(data) > most {
-		err = cli.Exit(cli.Data, fmt.Errorf("%s is too large to be user-data (more than %d bytes)", name, most))
+	if data, err = input.Read(name, in, limit); err == nil {
+		err = input.CheckValues(name, data)
 	}
 	return name, data, err
 }

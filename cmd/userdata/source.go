@@ -16,7 +16,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // source opens files by URL: over the network, from a disk, or, with --from, all
@@ -75,10 +77,10 @@ func (s source) openAt(ctx context.Context, address string, offset int64) (body 
 	}
 	switch {
 	case s.from != "":
-		body, err = os.Open(filepath.Join(s.from, u.Host, filepath.FromSlash(u.Path)))
+		body, err = openRegular(filepath.Join(s.from, u.Host, filepath.FromSlash(u.Path)))
 		return body, 0, err
 	case u.Scheme == "file":
-		body, err = os.Open(filepath.FromSlash(u.Path))
+		body, err = openRegular(filepath.FromSlash(u.Path))
 		return body, 0, err
 	case u.Scheme != "http" && u.Scheme != "https":
 		return nil, 0, fmt.Errorf("%s: userdata downloads only http, https and file URLs; add such a URL, or use --from", address)
@@ -105,6 +107,14 @@ func (s source) openAt(ctx context.Context, address string, offset int64) (body 
 	return nil, 0, err
 }
 
+// openRegular refuses devices and pipes, which could fill the download cache before any limit applies.
+func openRegular(path string) (io.ReadCloser, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
+		return nil, cli.Exit(cli.Data, fmt.Errorf("%s is not a regular file; copy the artifact to that path", path))
+	}
+	return os.Open(path)
+}
+
 // request sends a GET request for a file from an offset.
 func (s source) request(ctx context.Context, address string, offset int64) (*http.Response, error) {
 	if s.hurry {
@@ -127,16 +137,16 @@ func (s source) request(ctx context.Context, address string, offset int64) (*htt
 	return response, err
 }
 
-// read returns at most limit bytes of a small file.
+// read returns a file of at most limit bytes.
 func (s source) read(ctx context.Context, address string, limit int64) ([]byte, error) {
 	body, _, err := s.openAt(ctx, address, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer body.Close()
-	data, err := io.ReadAll(io.LimitReader(body, limit))
-	if err != nil && !isFileError(err) {
-		err = transientError{error: fmt.Errorf("%s: %w", address, err)}
+	data, err := input.Read(address, body, limit)
+	if err != nil && !isFileError(err) && !errors.Is(err, input.ErrTooLarge) {
+		err = transientError{error: err}
 	}
 	return data, err
 }

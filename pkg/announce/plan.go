@@ -9,8 +9,8 @@ import (
 	"io/fs"
 	"net/netip"
 	"net/url"
-	"os"
 
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -28,7 +28,7 @@ const maxPassword = 80
 // ReadPlan reads and checks the plan file. Errors are ErrNoPlan or ErrPlan; no
 // error holds a password.
 func ReadPlan(file string) (plan.Announcement, error) {
-	b, err := os.ReadFile(file)
+	b, err := input.ReadState(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return plan.Announcement{}, fmt.Errorf("%w: %s; the agent writes it when there is an address to announce", ErrNoPlan, file)
 	}

@@ -14,8 +14,10 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // Program is a program with commands, or a command that has commands itself.
@@ -115,6 +117,9 @@ func (p Program) run(ctx context.Context, args []string, s Streams) error {
 	if len(args) == 0 {
 		return Exit(Usage, fmt.Errorf("missing command; see %s --help", p.Name))
 	}
+	if len(strings.Join(args, " ")) > input.MaxCommandLine {
+		return Exit(Usage, fmt.Errorf("the command line %w of %s; check for a file's content in place of its path", input.ErrTooLarge, input.FormatSize(input.MaxCommandLine)))
+	}
 	if slices.Contains([]string{"help", "-h", "--help"}, args[0]) {
 		if len(args) > 1 && p.has(args[1]) {
 			return p.run(ctx, append([]string{args[1], "--help"}, args[2:]...), s)
@@ -128,7 +133,7 @@ func (p Program) run(ctx context.Context, args []string, s Streams) error {
 		case c.Group != nil:
 			return c.Group.run(ctx, args[1:], s)
 		default:
-			return c.run(ctx, p.Name+" "+c.Name, args[1:], s)
+			return c.run(ctx, p, args[1:], s)
 		}
 	}
 	return Exit(Usage, fmt.Errorf("unknown command %q; see %s --help", args[0], p.Name))
@@ -153,7 +158,8 @@ func (p Program) help(w io.Writer) {
 }
 
 // run reads the flags, wherever they stand, and runs the command.
-func (c Command) run(ctx context.Context, name string, args []string, s Streams) error {
+func (c Command) run(ctx context.Context, p Program, args []string, s Streams) error {
+	name := p.Name + " " + c.Name
 	set := flag.NewFlagSet(name, flag.ContinueOnError)
 	set.SetOutput(io.Discard) // errors are printed once, by the program
 	run := c.Flags(set)
@@ -162,6 +168,7 @@ func (c Command) run(ctx context.Context, name string, args []string, s Streams)
 		c.help(s.Out, set)
 		return nil
 	}
+	p.canonicalise(c, set, words)
 	if o := set.Lookup("o"); err == nil && o != nil {
 		if s.JSON = o.Value.String() == "json"; !s.JSON && o.Value.String() != o.DefValue {
 			err = fmt.Errorf("invalid -o %q: expected %s or json", o.Value, o.DefValue)

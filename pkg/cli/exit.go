@@ -1,6 +1,10 @@
 package cli
 
-import "errors"
+import (
+	"errors"
+
+	"github.com/mustermetal/muster/pkg/input"
+)
 
 // Exit codes are part of the interface (docs/cli.md).
 const (
@@ -35,10 +39,13 @@ type wrongLine struct{ error }
 
 func (w wrongLine) Unwrap() error { return w.error }
 
-// CodeOf is the exit code that an error brings, else Failed.
+// CodeOf is the exit code that an error brings, else Data for input that is too large, else Failed.
 func CodeOf(err error) int {
 	if e := (exit{}); errors.As(err, &e) {
 		return e.code
+	}
+	if errors.Is(err, input.ErrTooLarge) {
+		return Data
 	}
 	return Failed
 }

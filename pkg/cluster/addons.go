@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // Addon is a set of Kubernetes manifests. A control plane applies it with server-side apply once
@@ -134,6 +136,8 @@ func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error))
 	}
 	data, err := read(a.File)
 	switch {
+	case errors.Is(err, input.ErrTooLarge):
+		v.errorf(p, "use url and sha256", "%v", err)
 	case err != nil:
 		v.errorf(p, "use a path relative to the cluster file", "cannot read the file: %v", err)
 	case len(data) > addonMax:

@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"strings"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // Secret is a string that never shows itself: formatting and logging print
@@ -85,8 +87,8 @@ func ParseSecret(data []byte) (Secret, error) {
 // onlyLine is the one line that is neither empty nor a comment.
 func onlyLine(data []byte) (string, error) {
 	var found []string
-	for line := range strings.SplitSeq(string(Text(data)), "\n") {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "#") {
+	for line := range strings.SplitSeq(string(input.TrimLines(Text(data))), "\n") {
+		if line != "" && !strings.HasPrefix(line, "#") {
 			found = append(found, line)
 		}
 	}

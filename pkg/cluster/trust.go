@@ -3,9 +3,12 @@ package cluster
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"path"
 	"strings"
 	"unicode"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // Trust configures the certificate authorities that servers trust in addition to the system's, for
@@ -86,6 +89,8 @@ func (v *validator) fileBeside(at, file string, limit int, read func(string) ([]
 	}
 	data, err := read(file)
 	switch {
+	case errors.Is(err, input.ErrTooLarge):
+		v.errorf(at, "user-data has a size limit: keep only what the servers need", "%v", err)
 	case err != nil:
 		v.errorf(at, relative, "cannot read the file: %v", err)
 	case len(data) > limit:

@@ -1,6 +1,7 @@
 package device
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -285,14 +286,17 @@ func (l Link) defaultIn(p netip.Prefix) netip.Addr {
 // there is one, else the default route's where that is in no subnet of the link: on-link
 // gateways, and link-local ones.
 func (l Link) hop(p netip.Prefix) netip.Addr {
-	if a := l.defaultIn(p); a.IsValid() {
-		return a
-	}
-	if a := firstOf(l.Hops, func(a netip.Addr) bool { return p.Masked().Contains(a) && a != p.Addr() }); a.IsValid() {
-		return a
-	}
+	return cmp.Or(l.subnetHop(p), l.onLinkDefault(p.Addr().Is4()))
+}
+
+func (l Link) subnetHop(p netip.Prefix) netip.Addr {
+	return cmp.Or(l.defaultIn(p), firstOf(l.Hops, func(a netip.Addr) bool { return p.Masked().Contains(a) && a != p.Addr() }))
+}
+
+// onLinkDefault returns a default gateway that is outside every subnet of the link.
+func (l Link) onLinkDefault(is4 bool) netip.Addr {
 	return firstOf(l.Defaults, func(a netip.Addr) bool {
-		return a.Is4() == p.Addr().Is4() && !slices.ContainsFunc(l.Addresses, func(o netip.Prefix) bool { return o.Masked().Contains(a) })
+		return a.Is4() == is4 && !slices.ContainsFunc(l.Addresses, func(o netip.Prefix) bool { return o.Masked().Contains(a) })
 	})
 }
 

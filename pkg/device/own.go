@@ -49,9 +49,10 @@ func Own(links []Link, elastic []netip.Prefix) []Address {
 	})
 	var places []place
 	for _, l := range links {
+		onLink := map[bool]netip.Addr{true: l.onLinkDefault(true), false: l.onLinkDefault(false)} // quadratic, so not per address
 		for _, p := range l.Addresses {
 			if !l.isLoopback() && p.Addr().IsGlobalUnicast() && !within(elastic, p.Addr()) {
-				places = append(places, l.place(Address{Prefix: p, Gateway: l.hop(p), Public: !IsPrivate(p.Addr())}))
+				places = append(places, l.place(Address{Prefix: p, Gateway: cmp.Or(l.subnetHop(p), onLink[p.Addr().Is4()]), Public: !IsPrivate(p.Addr())}))
 			}
 		}
 	}

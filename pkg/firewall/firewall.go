@@ -19,6 +19,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -241,7 +242,7 @@ func digest(text string) string {
 // then written once more, which changes nothing that is right.
 func (k *Keeper) recall() memory {
 	var m memory
-	b, err := os.ReadFile(k.file)
+	b, err := input.ReadState(k.file)
 	if err != nil || json.Unmarshal(b, &m) != nil || m.Version != memoryVersion {
 		return memory{}
 	}

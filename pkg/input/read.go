@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 )
 
 // ErrTooLarge is wrapped by the error for input that exceeds its limit.
@@ -30,4 +31,48 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	}
 	defer f.Close()
 	return Read(path, f, limit)
+}
+
+// ReadState reads a JSON file that the agent wrote.
+func ReadState(path string) ([]byte, error) {
+	data, err := ReadFile(path, MaxState)
+	if err != nil {
+		return nil, err
+	}
+	return data, CheckValues(path, data)
+}
+
+// Shared returns a ReadFile for files that share one limit. what names the files in errors.
+func Shared(what string, limit int64) func(path string) ([]byte, error) {
+	left := limit
+	return func(path string) ([]byte, error) {
+		data, err := ReadFile(path, left)
+		if errors.Is(err, ErrTooLarge) {
+			left = 0
+			return nil, fmt.Errorf("%s %w of %s for %s together", path, ErrTooLarge, FormatSize(limit), what)
+		}
+		left -= int64(len(data))
+		return data, err
+	}
+}
+
+// Included returns a reader of the files that a cluster file names, relative to that file.
+func Included(clusterFile string) func(path string) ([]byte, error) {
+	read := Shared("all included files", MaxIncluded)
+	return func(path string) ([]byte, error) {
+		data, err := read(filepath.Join(filepath.Dir(clusterFile), path))
+		if err != nil {
+			return nil, err
+		}
+		return data, CheckValues(path, data)
+	}
+}
+
+// ReadDocument is ReadFile for a cluster file or a lock file.
+func ReadDocument(path string) ([]byte, error) {
+	data, err := ReadFile(path, MaxDocument)
+	if err != nil {
+		return nil, err
+	}
+	return data, CheckValues(path, data)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/machine/internal/keys"
@@ -60,8 +61,10 @@ func RunDirectory(ctx context.Context, files DirectoryFiles, socket string, log 
 
 // Config reads the plan, the keys and, where the plan says so, the right.
 func (f DirectoryFiles) Config(ctx context.Context) (directory.Config, error) {
-	data, err := os.ReadFile(f.Plan)
-	if err != nil {
+	data, err := input.ReadState(f.Plan)
+	if errors.Is(err, input.ErrTooLarge) {
+		return directory.Config{}, ipc.OfKind(err, ErrConfig)
+	} else if err != nil {
 		return directory.Config{}, unavailable(fmt.Errorf("reading the directory configuration: %w (muster.service writes it after every boot)", err))
 	}
 	p, err := directory.ParsePlan(data)
@@ -174,7 +177,7 @@ func (f DirectoryFiles) readElection() (election.State, string, error) {
 func readKeyring(dir string) (*identity.Keyring, error) {
 	var pem [3][]byte
 	for i, name := range []string{keys.AgentCAFile, keys.LeafFile, keys.LeafKeyFile} {
-		data, err := os.ReadFile(filepath.Join(dir, name))
+		data, err := input.ReadFile(filepath.Join(dir, name), input.MaxDocument)
 		if err != nil {
 			return nil, unavailable(fmt.Errorf("reading the agent's keys: %w (muster.service obtains them during enrolment)", err))
 		}

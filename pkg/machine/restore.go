@@ -23,6 +23,8 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/input"
+	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine/internal/keys"
@@ -221,12 +223,22 @@ func StageSnapshot(path string) (staged string, remove func() error, err error) 
 		return "", nil, err
 	}
 	defer from.Close()
+	checked, err := snapshot.CheckHeader(from)
+	if errors.Is(err, snapshot.ErrDamaged) {
+		return "", nil, ipc.OfKind(fmt.Errorf("cannot use %s: %w; run bootstrap snapshot --list to find other copies", path, err), bootstrap.ErrInvalid)
+	} else if err != nil {
+		return "", nil, err
+	}
 	to, err := os.CreateTemp(layout.State, "snapshot-")
 	if err != nil {
 		return "", nil, err
 	}
 	remove = func() error { return os.Remove(to.Name()) }
-	if _, err := io.Copy(to, from); err != nil {
+	n, err := io.Copy(to, io.LimitReader(checked, input.MaxArchive+1))
+	if n > input.MaxArchive {
+		err = fmt.Errorf("%s %w of %s", path, input.ErrTooLarge, input.FormatSize(input.MaxArchive))
+	}
+	if err != nil {
 		return "", nil, errors.Join(err, to.Close(), remove())
 	}
 	return to.Name(), remove, to.Close()

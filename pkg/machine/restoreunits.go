@@ -5,13 +5,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/identity"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine/internal/keys"
@@ -22,7 +22,7 @@ import (
 // ReplaceEtcdData is the work of muster-restore.service. It restores nothing but what was decided.
 func ReplaceEtcdData(ctx context.Context, order string) error {
 	var o kubeadm.EtcdOrder
-	data, err := os.ReadFile(order)
+	data, err := input.ReadState(order)
 	if err = cmp.Or(err, json.Unmarshal(data, &o)); err != nil {
 		return fmt.Errorf("the agent has not requested a restore (%w); to restore etcd, run bootstrap restore", err)
 	}

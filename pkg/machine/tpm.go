@@ -11,6 +11,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/durable"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/systemd"
 	"github.com/mustermetal/muster/pkg/tpm"
@@ -62,7 +63,7 @@ func AnswerAgent(device, dir string) error {
 }
 
 func readJSON(path string, into any) error {
-	data, err := os.ReadFile(path)
+	data, err := input.ReadState(path)
 	if err != nil {
 		return err
 	}

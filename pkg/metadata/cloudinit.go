@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/shape"
 )
 
@@ -94,14 +95,12 @@ func readFiles(root fs.FS, dir string, names ...string) (found, error) {
 }
 
 func readLimited(root fs.FS, name string) ([]byte, error) {
-	info, err := fs.Stat(root, name)
-	if err == nil && info.Size() > maxDocument {
-		err = fmt.Errorf("%s is larger than %d bytes", name, maxDocument)
-	}
+	f, err := root.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	return fs.ReadFile(root, name)
+	defer f.Close()
+	return input.Read(name, f, maxDocument)
 }
 
 // text is a small file, "" where there is none.

@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // claims remembers in a file which IPv6 addresses are ours. It is not fsynced:
@@ -32,7 +34,7 @@ const claimsVersion = 1
 // nothing: then an address stays that nobody removes, which is better than one
 // removed that was not ours.
 func (c *claims) load() []netip.Prefix {
-	b, err := os.ReadFile(c.file)
+	b, err := input.ReadState(c.file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

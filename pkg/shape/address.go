@@ -38,7 +38,11 @@ func prefix(address, bits, netmask node) netip.Prefix {
 		}
 		from = netmask
 	case slashed:
-		if length, err = strconv.Atoi(after); err != nil {
+		if strings.ContainsAny(after, ".:") {
+			if length = maskBits(address, after); length < 0 {
+				return netip.Prefix{}
+			}
+		} else if length, err = strconv.Atoi(after); err != nil {
 			address.refuse("%.60q has a non-numeric prefix length", text+"/"+after)
 			return netip.Prefix{}
 		}
@@ -62,7 +66,11 @@ func maskBits(n node, text string) int {
 		return -1
 	}
 	bits, ended := 0, false
+	wildcard := mask.Is4() && mask.As4()[0] == 0 && !mask.IsUnspecified() // cloud-init reads 0.0.0.255 as /24
 	for _, b := range mask.AsSlice() {
+		if wildcard {
+			b = ^b
+		}
 		for i := 7; i >= 0; i-- {
 			set := b>>i&1 == 1
 			if set && ended {

@@ -100,12 +100,25 @@ func (w *wiring) version1(d *device.Device, item node) {
 		name = item.path
 	}
 	for _, s := range item.at("subnets").items() {
-		w.address(name, prefix(s.at("address"), node{reading: s.reading}, s.at("netmask")))
+		w.address(name, subnetAddress(s))
 		w.route(name, true, s.at("gateway").addr(), 0)
 		for _, r := range s.at("routes").items() {
 			w.routeEntry(name, r)
 		}
 	}
+}
+
+// subnetAddress reads a subnet of version 1, or a network of network_data.json. As in cloud-init, a
+// length in the address takes precedence over prefix, and prefix over netmask.
+func subnetAddress(s node) netip.Prefix {
+	address, none := s.at("address"), node{reading: s.reading}
+	if address.text() == "" {
+		address = s.at("ip_address")
+	}
+	if strings.Contains(address.text(), "/") {
+		return prefix(address, none, none)
+	}
+	return prefix(address, s.at("prefix"), s.at("netmask"))
 }
 
 // routeEntry is a route of version 1, or of network_data.json. Writers have several keys

@@ -16,10 +16,18 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // reading collects what is wrong with documents while they are read.
-type reading struct{ problems []error }
+type reading struct {
+	problems []error
+	elements int // of the lists read so far
+}
+
+// maxElements bounds the list elements that are read, because addresses, links and routes are
+// compared with each other.
+const maxElements = 2000
 
 // node is a value in a document and the path that leads to it. Services of ten
 // years write numbers as text, null for nothing, and leave out what is empty, so
@@ -42,6 +50,9 @@ func (r *reading) json(document []byte) (node, error) {
 	case trimmed[0] != '{':
 		return node{}, fmt.Errorf("metadata document is not a JSON object: it begins with %q", head(trimmed))
 	}
+	if err := input.CheckValues("metadata document", trimmed); err != nil {
+		return node{}, err
+	}
 	decoder := json.NewDecoder(bytes.NewReader(trimmed))
 	decoder.UseNumber()
 	var value map[string]any
@@ -63,11 +74,10 @@ func (r *reading) yaml(name string, document []byte) (node, error) {
 	if trimmed := bytes.TrimSpace(document); len(trimmed) > 0 && trimmed[0] == '<' {
 		return node{}, fmt.Errorf("%s: is HTML or XML (%q): spec.metadata.url is wrong, or a proxy responded", name, head(trimmed))
 	}
-	var root yaml.Node
 	var value any
-	err := yaml.Unmarshal(document, &root)
+	root, err := input.ParseYAML(document)
 	if err == nil && !root.IsZero() {
-		keepText(&root)
+		keepText(root)
 		err = root.Decode(&value)
 	}
 	if err != nil {
@@ -111,6 +121,9 @@ func (n node) items() []node {
 	switch l := n.value.(type) {
 	case nil:
 	case []any:
+		if !n.fits(len(l)) {
+			return nil
+		}
 		var items []node
 		for i, v := range l {
 			items = append(items, node{n.reading, fmt.Sprintf("%s[%d]", n.path, i), v})
@@ -120,6 +133,15 @@ func (n node) items() []node {
 		n.refuse("expected a list, got %s", n.kind())
 	}
 	return nil
+}
+
+// fits counts the elements of a list, and reports whether they are within the limit.
+func (n node) fits(elements int) bool {
+	before := n.reading.elements
+	if n.reading.elements += elements; before <= maxElements && n.reading.elements > maxElements {
+		n.refuse("the metadata %w of %d list elements", input.ErrTooLarge, maxElements)
+	}
+	return n.reading.elements <= maxElements
 }
 
 // isList and isMapping say what a value is, for fields that have two forms.
@@ -195,7 +217,10 @@ func (n node) words() []string {
 		}
 		return words
 	}
-	return split(n.text())
+	if words = split(n.text()); !n.fits(len(words)) {
+		return nil
+	}
+	return words
 }
 
 // tags are words, or KEY=VALUE for each key of a mapping; EC2 has such a one below

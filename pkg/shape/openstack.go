@@ -81,7 +81,7 @@ func networkData(d *device.Device, root node) {
 	var w wiring
 	for _, n := range root.at("networks").items() {
 		link := cmp.Or(names[n.at("link").text()], n.at("link").text(), n.path)
-		w.address(link, prefix(n.at("ip_address"), node{reading: n.reading}, n.at("netmask")))
+		w.address(link, subnetAddress(n))
 		w.route(link, true, n.at("gateway").addr(), 0)
 		for _, r := range n.at("routes").items() {
 			w.routeEntry(link, r)

@@ -133,7 +133,7 @@ func unpack(file, dir string, stopped stopFunc, keys ...age.Identity) error {
 		err = checkDatabase(filepath.Join(dir, Database), stopped)
 	case errors.As(err, new(*age.NoIdentityMatchError)):
 		err = ErrOtherCluster
-	case !errors.As(err, new(*fs.PathError)):
+	case !errors.As(err, new(*fs.PathError)) && !errors.Is(err, ErrDamaged):
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {
@@ -186,6 +186,10 @@ func syncTree(dir string) error {
 }
 
 func extract(from io.Reader, dir string, keys ...age.Identity) error {
+	from, err := CheckHeader(from)
+	if err != nil {
+		return err
+	}
 	compressed, err := age.Decrypt(from, keys...)
 	if err != nil {
 		return err

@@ -22,6 +22,7 @@ import (
 	signer "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 const s3Key = "spec.upkeep.snapshots.s3"
@@ -85,7 +86,8 @@ func (b Bucket) credentials(ctx context.Context) (aws.Credentials, error) {
 		return aws.Credentials{}, fmt.Errorf("reading the Secret kube-system/%s (%s.secretName): %w", b.SecretName, s3Key, err)
 	}
 	// A Secret made from files has their final newlines.
-	key := aws.Credentials{AccessKeyID: string(bytes.TrimSpace(data["accessKeyID"])), SecretAccessKey: string(bytes.TrimSpace(data["secretAccessKey"]))}
+	value := func(name string) string { return string(bytes.TrimSpace(input.TrimLines(cluster.Text(data[name])))) }
+	key := aws.Credentials{AccessKeyID: value("accessKeyID"), SecretAccessKey: value("secretAccessKey")}
 	if !key.HasKeys() {
 		return aws.Credentials{}, fmt.Errorf("the Secret kube-system/%s must contain the keys accessKeyID and secretAccessKey", b.SecretName)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/internal/diskspace"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -51,7 +52,7 @@ const (
 )
 
 func readDescription(path string) (member.Snapshot, error) {
-	data, err := os.ReadFile(path)
+	data, err := input.ReadState(path)
 	var d description
 	if err == nil {
 		err = json.Unmarshal(data, &d)

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // cloudConfigHeader opens every cloud-config; cloud-init takes nothing else for one.
@@ -76,7 +76,11 @@ func readCloudConfig(text, path string) (string, bool, error) {
 		Files []writeFile `yaml:"write_files"`
 	}
 	// Comments may have been added since, in whatever encoding.
-	if err := yaml.Unmarshal([]byte(commentLine.ReplaceAllString(text, "")), &doc); err != nil {
+	root, err := input.ParseYAML([]byte(commentLine.ReplaceAllString(text, "")))
+	if err == nil {
+		err = root.Decode(&doc)
+	}
+	if err != nil {
 		return "", false, err
 	}
 	for _, f := range doc.Files {

@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 const (
@@ -63,17 +65,17 @@ func compress(text string) []byte {
 
 // largest is how much text compressed user-data may hold when it is read back:
 // far more than any platform carries, and no bomb.
-const largest = 8 << 20
+const largest = input.MaxUserData
+
+// maxParts bounds how often that much is decompressed.
+const maxParts = 32
 
 func decompress(data []byte) (string, error) {
 	r, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return "", err
 	}
-	text, err := io.ReadAll(io.LimitReader(r, largest+1))
-	if err == nil && len(text) > largest {
-		err = fmt.Errorf("uncompressed size exceeds %d bytes", largest)
-	}
+	text, err := input.Read("the uncompressed content", r, largest)
 	return string(text), err
 }
 
@@ -94,7 +96,8 @@ func unpackMIME(text string) (string, error) {
 	if !strings.HasPrefix(kind, "multipart/") {
 		return "", fmt.Errorf("invalid Content-Type %q, expected multipart/mixed", kind)
 	}
-	for r := multipart.NewReader(m.Body, params["boundary"]); ; {
+	r := multipart.NewReader(m.Body, params["boundary"])
+	for range maxParts {
 		part, err := r.NextRawPart()
 		if err != nil {
 			return "", fmt.Errorf("no part contains a muster cloud-config or script: %w", err)
@@ -117,4 +120,5 @@ func unpackMIME(text string) (string, error) {
 			return inner, nil
 		}
 	}
+	return "", fmt.Errorf("the message %w of %d parts", input.ErrTooLarge, maxParts)
 }

@@ -1,16 +1,27 @@
 package userdata
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
-// Parse reads the cluster back from user-data that Render made, in any format.
+// Parse reads the cluster back from user-data that Render made, in any format, and optionally
+// compressed with gzip.
 func Parse(data []byte) (cluster.Cluster, error) {
+	if bytes.HasPrefix(data, []byte("\x1f\x8b")) {
+		text, err := decompress(data)
+		if err != nil {
+			return cluster.Cluster{}, fmt.Errorf("reading compressed user-data: %w", err)
+		}
+		data = []byte(text)
+	}
 	// It may have gone through a web form or an editor since.
 	text := strings.TrimLeft(string(cluster.Text(data)), " \t\n")
 	if begins(text, mimeHeader) {
@@ -32,8 +43,11 @@ func Parse(data []byte) (cluster.Cluster, error) {
 	default:
 		return cluster.Cluster{}, errors.New("not muster user-data: the input does not begin with #cloud-config, #!/bin/sh, MIME-Version: or {; generate it with `userdata render`")
 	}
+	if err := input.CheckValues("the user-data", []byte(text)); err != nil {
+		return cluster.Cluster{}, err
+	}
 	content, found, err := read(text, layout.ClusterFile)
-	if err != nil {
+	if err = cmp.Or(err, input.CheckValues(layout.ClusterFile, []byte(content))); err != nil {
 		return cluster.Cluster{}, fmt.Errorf("reading user-data: %w", err)
 	}
 	if !found {

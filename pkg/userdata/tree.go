@@ -1,6 +1,7 @@
 package userdata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/layout"
 )
 
@@ -46,10 +48,15 @@ func (c Contents) Tree() []Node {
 
 // ParseTree reads the cluster back from a tree, or from the root of a server.
 func ParseTree(root fs.FS) (cluster.Cluster, error) {
-	data, err := fs.ReadFile(root, strings.TrimPrefix(layout.ClusterFile, "/"))
+	f, err := root.Open(strings.TrimPrefix(layout.ClusterFile, "/"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return cluster.Cluster{}, fmt.Errorf("the directory does not contain %s; create it with `userdata render --format dir`", strings.TrimPrefix(layout.ClusterFile, "/"))
 	} else if err != nil {
+		return cluster.Cluster{}, err
+	}
+	defer f.Close()
+	data, err := input.Read(layout.ClusterFile, f, input.MaxDocument)
+	if err = cmp.Or(err, input.CheckValues(layout.ClusterFile, data)); err != nil {
 		return cluster.Cluster{}, err
 	}
 	c, problems := cluster.ParseServer(layout.ClusterFile, data)

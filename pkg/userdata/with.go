@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // CloudConfigFile is a cloud-config to merge into user-data.
@@ -103,6 +104,9 @@ func (m merger) parse(f CloudConfigFile) (*yaml.Node, error) {
 	if err := d.Decode(&second); err == nil {
 		return nil, fmt.Errorf("%s:%d: cloud-init only reads one YAML document; move this one to a separate file", f.Name, second.Line)
 	} else if !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", f.Name, err)
+	}
+	if err := input.CheckTree(&doc); errors.Is(err, input.ErrTooLarge) { // normalise reports duplicate keys
 		return nil, fmt.Errorf("%s: %w", f.Name, err)
 	}
 	root, err := m.normalise(doc.Content[0], f.Name)

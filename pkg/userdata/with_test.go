@@ -101,7 +101,7 @@ func TestWithRejects(t *testing.T) {
 		"1.yaml:3: cloud-init only reads one YAML document":     cloudConfigs("a: b\n---\nc: d\n"),
 		`1.yaml:3: duplicate key "runcmd"`:                      cloudConfigs("runcmd: [a]\nruncmd: [b]\n"),
 		"1.yaml:2: runcmd must be a list":                       cloudConfigs("runcmd: reboot\n"),
-		"1.yaml:2: more than 50000 values":                      cloudConfigs("a: &a [*a]\n"),
+		"1.yaml: line 2: the nesting exceeds":                   cloudConfigs("a: &a [*a]\n"),
 		"1.yaml:2: a merge key":                                 cloudConfigs("<<: {runcmd: [a]}\n"),
 		"1.yaml:2: autoinstall cannot be merged":                cloudConfigs("autoinstall: {version: 1}\n"),
 		"1.yaml:2: the users list omits the default user":       cloudConfigs("users: [{name: anna}]\n"),

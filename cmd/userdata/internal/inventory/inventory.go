@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	maxBytes   = 1 << 20
+	maxCell    = 1024 // bytes in a list of addresses
 	maxServers = 1000 // the limit of spec.servers.expect
 	maxErrors  = 10
 )
@@ -50,14 +50,7 @@ func (s Server) Private(ipv6 bool) (netip.Addr, bool) {
 
 // Read parses an inventory. Errors name the file, and the row and column as a spreadsheet shows them.
 func Read(file string, r io.Reader) (Inventory, error) {
-	data, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
-	if err != nil {
-		return Inventory{}, fmt.Errorf("reading %s: %w", file, err)
-	}
-	if len(data) > maxBytes {
-		return Inventory{}, fmt.Errorf("%s is larger than 1 MiB; export only the rows and columns that describe the servers", file)
-	}
-	t, err := readTable(file, data)
+	t, err := readTable(file, r)
 	if err != nil {
 		return Inventory{}, err
 	}
@@ -68,6 +61,9 @@ func Read(file string, r io.Reader) (Inventory, error) {
 		return Inventory{}, fmt.Errorf("%s lists %d servers, but at most %d can form a cluster; add the others later with userdata render --join", file, len(t.rows), maxServers)
 	}
 	p := parser{table: t, seen: map[string]int{}}
+	if more := len(t.ignored) - maxErrors; more > 1 {
+		t.ignored = append(t.ignored[:maxErrors], fmt.Sprintf("and %d more", more))
+	}
 	if len(t.ignored) > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("%s: ignoring these columns: %s", file, strings.Join(t.ignored, ", ")))
 	}
@@ -127,16 +123,28 @@ func (p *parser) server(r row) Server {
 	return s
 }
 
+// list returns the values in a cell.
+func (p *parser) list(r row, f field) []string {
+	cell := p.optional(r, f)
+	if len(cell) > maxCell {
+		p.failf(r, f, "the cell exceeds the size limit of %d bytes; check for an unclosed quote", maxCell)
+		return nil
+	}
+	return splitList(cell)
+}
+
 func (p *parser) addresses(r row) []cluster.StaticAddress {
 	var private, public []cluster.StaticAddress
 	before := len(p.errs)
+	hasLength := map[netip.Addr]bool{}
 	for _, f := range []field{privateField, addressField, publicField} {
-		for _, text := range splitList(p.optional(r, f)) {
+		for _, text := range p.list(r, f) {
 			prefix, err := parseAddress(text)
 			if err != nil {
 				p.failf(r, f, "%v", err)
 				continue
 			}
+			hasLength[prefix.Addr()] = strings.Contains(text, "/")
 			p.unique(r, f, "address", prefix.Addr().String())
 			if f == publicField || f == addressField && !device.IsPrivate(prefix.Addr()) {
 				public = append(public, cluster.StaticAddress{Address: prefix, Public: true})
@@ -157,7 +165,10 @@ func (p *parser) addresses(r row) []cluster.StaticAddress {
 	}
 	all := slices.Concat(private, public)
 	p.applyNetmask(r, &all[0].Address)
-	p.applyGateways(r, all)
+	if p.optional(r, netmaskField) != "" {
+		hasLength[all[0].Address.Addr()] = true
+	}
+	p.applyGateways(r, all, hasLength)
 	return all
 }
 
@@ -176,8 +187,8 @@ func (p *parser) applyNetmask(r row, address *netip.Prefix) {
 	}
 }
 
-func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress) {
-	for _, text := range splitList(p.optional(r, gatewayField)) {
+func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress, hasLength map[netip.Addr]bool) {
+	for _, text := range p.list(r, gatewayField) {
 		gateway, err := netip.ParseAddr(text)
 		if err != nil || gateway.Zone() != "" {
 			p.failf(r, gatewayField, "%s is not a valid IP address; use a form such as 10.20.0.1", quote(text))
@@ -187,6 +198,11 @@ func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress) {
 		i := slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool {
 			return a.Address.Contains(gateway) || sameFamily(a) && gateway.IsLinkLocalUnicast()
 		})
+		if i < 0 { // the gateway of an explicit /32 or /128 is on-link
+			i = slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool {
+				return sameFamily(a) && a.Address.IsSingleIP() && hasLength[a.Address.Addr()] && !a.Gateway.IsValid()
+			})
+		}
 		switch {
 		case i >= 0 && addresses[i].Address.Addr() == gateway:
 			p.failf(r, gatewayField, "%s is the server's own address; enter the router's address", gateway)

@@ -8,6 +8,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 func describe(list Inventory) string {
@@ -95,7 +97,7 @@ func TestErrors(t *testing.T) {
 		{"cp1,10.0.0.1\n", "has no header row"},
 		{header, "lists no servers"},
 		{"PK\x03\x04", "export the spreadsheet as CSV"},
-		{strings.Repeat("x", maxBytes+1), "larger than 1 MiB"},
+		{strings.Repeat("x", input.MaxDocument+1), "exceeds the size limit of 1 MiB"},
 		{header + strings.Repeat("a,b\n", 1001), "lists 1001 servers"},
 		{header + strings.Repeat(",b\n", 10), "servers.csv: 10 more errors"},
 		{"name,ip,IP\n", `row 1: columns B ("ip") and C ("IP") have the same meaning`},

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // field is the meaning of a column.
@@ -29,7 +30,7 @@ const (
 
 // headings lists the normalised headings of each field. If a file has several, the first one wins.
 var headings = [...][]string{
-	nameField:    {"hostname", "nodename", "name", "servername", "fqdn", "host", "node", "server", "machine", "devicename", "device"},
+	nameField:    {"hostname", "nodename", "name", "servername", "fqdn", "host", "node", "server", "machine", "devicename", "device", "hostnames", "names", "hosts", "nodes", "servers"},
 	addressField: {"ipaddress", "ipaddresses", "ip", "ipaddr", "ipv4address", "ipv4", "primaryip", "primaryipv4", "nodeip", "address", "addresses", "addr", "ipv6address", "ipv6"},
 	privateField: {"privateaddress", "privateip", "privateipaddress", "privateipv4", "internaladdress", "internalip", "lanip"},
 	publicField:  {"publicaddress", "publicip", "publicipaddress", "publicipv4", "externaladdress", "externalip", "wanip"},
@@ -46,37 +47,76 @@ type row struct {
 }
 
 type table struct {
-	file    string
-	header  row
-	columns map[field]int
-	ignored []string // labels of the columns that have no field
-	rows    []row
+	file      string
+	separator rune
+	header    row
+	columns   map[field]int
+	ignored   []string // labels of the columns that have no field
+	rows      []row
+	syntax    error // the first one with this separator
 }
 
-// readTable tries each separator until it finds a header. Rows above the header, such as a title or
-// Excel's "sep=;", are skipped.
-func readTable(file string, data []byte) (table, error) {
+const (
+	separators = ",;\t|"
+	maxRows    = 10_000
+	maxColumns = 16_384 // as in Excel
+	maxTitle   = 100    // rows above the header
+)
+
+func readText(file string, r io.Reader) ([]byte, error) {
+	data, err := input.Read(file, r, input.MaxDocument)
+	if err != nil {
+		return nil, err
+	}
 	text := cluster.Text(data)
 	if bytes.HasPrefix(text, []byte("PK\x03\x04")) || bytes.IndexByte(text, 0) >= 0 {
-		return table{}, fmt.Errorf("%s is not a text file; export the spreadsheet as CSV", file)
+		return nil, fmt.Errorf("%s is not a text file; export the spreadsheet as CSV", file)
 	}
-	for _, separator := range ",;\t|" {
-		rows, err := readRows(text, separator)
-		for i, r := range rows {
-			t := table{file: file, header: r, columns: findColumns(r)}
-			if !t.has(nameField) || !t.has(t.mainAddress()) {
-				continue
-			}
-			if err != nil {
-				return table{}, fmt.Errorf("%s: %w", file, err)
-			}
-			t.rows = slices.DeleteFunc(rows[i+1:], func(r row) bool {
-				return strings.HasPrefix(r.cells[0], "#") && strings.Trim(r.cells[0], "#0123456789") != "" || slices.Equal(r.cells, t.header.cells)
-			})
-			return t, t.checkHeader()
+	text = bytes.TrimRight(text, separators+" \n") // spreadsheets export formatted rows that are empty
+	if bytes.Count(text, []byte("\n")) >= maxRows {
+		return nil, fmt.Errorf("%s %w of %d lines; export only the rows that describe the servers", file, input.ErrTooLarge, maxRows)
+	}
+	return text, nil
+}
+
+func readTable(file string, r io.Reader) (table, error) {
+	text, err := readText(file, r)
+	if err != nil {
+		return table{}, err
+	}
+	for _, t := range candidates(file, text, separators) {
+		if t.has(nameField) && t.has(t.mainAddress()) {
+			err := t.complete()
+			return t, err
 		}
 	}
 	return table{}, fmt.Errorf("%s has no header row with columns for the name and the address; start the file with a row such as name,address,mac,role", file)
+}
+
+// candidates returns a table for each separator and each row that could be the header. Rows above the
+// header, such as a title or Excel's "sep=;", are skipped.
+func candidates(file string, text []byte, separators string) (tables []table) {
+	for _, separator := range separators {
+		rows, err := readRows(text, separator)
+		for i, r := range rows[:min(len(rows), maxTitle)] {
+			if len(r.cells) <= maxColumns {
+				tables = append(tables, table{file: file, separator: separator, header: r, columns: findColumns(r), rows: rows[i+1:], syntax: err})
+			}
+		}
+	}
+	return tables
+}
+
+// complete validates the chosen candidate, and removes comments and repeated headers from its rows.
+func (t *table) complete() error {
+	if t.syntax != nil {
+		return fmt.Errorf("%s: %w", t.file, t.syntax)
+	}
+	t.rows = slices.DeleteFunc(t.rows, func(r row) bool {
+		numbered := strings.Trim(r.cells[0], "#0123456789") == "" && t.columns[nameField] > 0
+		return strings.HasPrefix(r.cells[0], "#") && !numbered || slices.Equal(r.cells, t.header.cells)
+	})
+	return t.checkHeader()
 }
 
 // readRows returns the rows that are not blank, and the first syntax error.

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // normalise keeps the letters and digits of a text, in lower case.
@@ -52,13 +54,8 @@ func parseAddress(text string) (netip.Prefix, error) {
 
 // withNetmask accepts 24, /24 and 255.255.255.0.
 func withNetmask(a netip.Addr, mask string) (netip.Prefix, bool) {
-	bits, err := strconv.Atoi(strings.TrimPrefix(mask, "/"))
-	if dotted, bad := netip.ParseAddr(mask); bad == nil && dotted.Is4() && a.Is4() {
-		bits, _ = net.IPMask(dotted.AsSlice()).Size() // 0 if the bits are not contiguous
-		err = nil
-	}
-	prefix := netip.PrefixFrom(a, bits)
-	return prefix, err == nil && bits > 0 && prefix.IsValid()
+	prefix, err := input.Prefix(a.String() + "/" + strings.TrimPrefix(mask, "/"))
+	return prefix, err == nil && prefix.Bits() > 0
 }
 
 var macSeparators = regexp.MustCompile(`[-:. ]`)

@@ -25,6 +25,8 @@ var floors = map[string]int{
 	"pkg/name": -1,
 	// Spellings and size limits of what people type.
 	"pkg/input": -1,
+	// The encoder of all generated YAML.
+	"pkg/internal/yamltext": -1,
 	// Nouns.
 	"pkg/cluster": 0, "pkg/completion": 0, "pkg/device": 0, "pkg/encryption": 0, "pkg/invitation": 0, "pkg/member": 0, "pkg/layout": 0, "units": 0,
 	"pkg/internal/etcdsize": 0,

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"encoding"
 	"fmt"
 	"reflect"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // Marshal writes a cluster as a cluster file, byte for byte the same every time:
@@ -28,13 +29,11 @@ func marshal(v reflect.Value) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	if err := e.Encode(root); err != nil {
+	data, err := yamltext.Marshal(root)
+	if err != nil {
 		return nil, err
 	}
-	return escape(b.Bytes()), nil
+	return escape(data), nil
 }
 
 // encode is the inverse of decoder.value. yaml.v3's own encoder would leave out
@@ -81,7 +80,7 @@ func encode(v reflect.Value) (*yaml.Node, error) {
 		return encode(v.Elem())
 	case reflect.Bool:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: strconv.FormatBool(v.Bool())}, nil
-	case reflect.Int:
+	case reflect.Int, reflect.Int64:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.FormatInt(v.Int(), 10)}, nil
 	case reflect.Uint16, reflect.Uint32:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.FormatUint(v.Uint(), 10)}, nil
@@ -132,29 +131,20 @@ func encodeMap(v reflect.Value) (*yaml.Node, error) {
 // word writes one scalar, quoted where YAML would take it for something else.
 func word(x any) (*yaml.Node, error) {
 	// An encoder of its own for each word would be most of the time that rendering takes.
-	if text, ok := x.(string); ok && isBare(text) {
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}, nil
-	}
-	// yaml.v3 writes lines as a block, and loses blanks and breaks that it begins with;
-	// what nobody sees is written out, which takes double quotes (escape).
-	if text, ok := x.(string); ok && (strings.Contains(text, "\n") && strings.ContainsAny(text[:1], "\n\t ") ||
-		strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && unseen(r) })) {
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: text}, nil
+	switch x := x.(type) {
+	case nil:
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Value: "null"}, nil
+	case float64:
+		if isPlain(x) {
+			return &yaml.Node{Kind: yaml.ScalarNode, Value: strconv.FormatFloat(x, 'g', -1, 64)}, nil
+		}
+	case string:
+		n := yamltext.String(x)
+		if strings.ContainsFunc(x, func(r rune) bool { return r != '\n' && unseen(r) }) {
+			n.Style = yaml.DoubleQuotedStyle // escape writes these characters as escape sequences
+		}
+		return n, nil
 	}
 	n := &yaml.Node{}
-	if err := n.Encode(x); err != nil {
-		return nil, err
-	}
-	return n, nil
-}
-
-// isBare says that the encoder needs no help with the word: it quotes numbers and
-// what is true or null by itself, and there is nothing else in it.
-func isBare(text string) bool {
-	switch strings.ToLower(text) {
-	case "", "y", "n", "yes", "no", "on", "off":
-		return false
-	}
-	plain := func(r rune) bool { return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' }
-	return plain(rune(text[0])) && !strings.ContainsFunc(text, func(r rune) bool { return !plain(r) && !strings.ContainsRune("-./+=_", r) })
+	return n, yamltext.Encode(n, x)
 }

@@ -18,6 +18,8 @@ import (
 	"strconv"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // keySize is that of secretbox, the provider that Kubernetes calls strong and that sets
@@ -190,18 +192,15 @@ func (k Keys) Configuration() ([]byte, error) {
 	for _, one := range k.list {
 		box.Keys = append(box.Keys, namedKey{one.name, base64.StdEncoding.EncodeToString(one.secret[:])})
 	}
-	b := bytes.NewBufferString(head)
-	e := yaml.NewEncoder(b)
-	e.SetIndent(2)
 	providers := []provider{{Secretbox: box}, {Identity: &struct{}{}}} // identity reads what was written before there was a key
 	if k.plain {
 		slices.Reverse(providers)
 	}
-	err := e.Encode(configuration{apiVersion, kind, []resource{{[]string{"secrets"}, providers}}})
-	if err = errors.Join(err, e.Close()); err != nil {
+	data, err := yamltext.Marshal(configuration{apiVersion, kind, []resource{{[]string{"secrets"}, providers}}})
+	if err != nil {
 		return nil, fmt.Errorf("encoding the Secrets encryption keys: %w", err)
 	}
-	return b.Bytes(), nil
+	return append([]byte(head), data...), nil
 }
 
 // fileLimit bounds a configuration, in bytes: a key takes some hundred.

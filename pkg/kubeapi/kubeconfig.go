@@ -1,7 +1,6 @@
 package kubeapi
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -12,6 +11,8 @@ import (
 	"path/filepath"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // kubeconfig is the part of clientcmd.k8s.io/v1 Config that kubeadm writes.
@@ -87,13 +88,11 @@ func Kubeconfig(server string, caPEM []byte, user User) ([]byte, error) {
 	c.Contexts[0].Name = "muster"
 	c.Contexts[0].Context.Cluster = "muster"
 	c.Contexts[0].Context.User = "muster"
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	if err := e.Encode(c); err != nil {
+	data, err := yamltext.Marshal(c)
+	if err != nil {
 		return nil, fmt.Errorf("encoding a kubeconfig: %w", err)
 	}
-	return b.Bytes(), nil
+	return data, nil
 }
 
 // Load reads a kubeconfig below a root ("/" on a server), and the files that it names.

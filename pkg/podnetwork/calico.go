@@ -12,6 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // object is a mapping in a manifest.
@@ -33,9 +34,8 @@ func (g Generation) Calico(published []byte, spec cluster.Spec, lock []cluster.P
 			return configure(o, map[string]string{"ENABLED_CONTROLLERS": "node"}, spec, lock)
 		},
 	}
-	var out bytes.Buffer
-	in, to := yaml.NewDecoder(bytes.NewReader(published)), yaml.NewEncoder(&out)
-	to.SetIndent(2)
+	var out []any
+	in := yaml.NewDecoder(bytes.NewReader(published))
 	for {
 		var o object
 		err := in.Decode(&o)
@@ -48,7 +48,7 @@ func (g Generation) Calico(published []byte, spec cluster.Spec, lock []cluster.P
 			delete(changes, name)
 		}
 		if err == nil && o != nil {
-			err = to.Encode(o)
+			out = append(out, o)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("configuring Calico's manifest: %w", err)
@@ -57,8 +57,7 @@ func (g Generation) Calico(published []byte, spec cluster.Spec, lock []cluster.P
 	if len(changes) > 0 {
 		return nil, fmt.Errorf("the Calico manifest is missing %q", slices.Sorted(maps.Keys(changes)))
 	}
-	err := to.Close()
-	return out.Bytes(), err
+	return yamltext.Marshal(out...)
 }
 
 // calicoNode is the environment of calico-node. Tunnels run between the addresses that

@@ -8,13 +8,11 @@
 package speakers
 
 import (
-	"bytes"
 	"fmt"
-
-	"gopkg.in/yaml.v3"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // Server is a node with what its platform says of it.
@@ -43,15 +41,15 @@ func (d Document) GoString() string { return d.String() }
 // Marshal writes documents as one YAML stream, the same bytes every time. It
 // holds passwords when one of the documents does.
 func Marshal(documents []Document) ([]byte, error) {
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	for _, d := range documents {
-		if err := e.Encode(d.object); err != nil {
-			return nil, fmt.Errorf("writing %s %s: %w", d.Kind, d.Name, err)
-		}
+	objects := make([]any, len(documents))
+	for i, d := range documents {
+		objects[i] = d.object
 	}
-	return b.Bytes(), nil
+	data, err := yamltext.Marshal(objects...)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the speaker's manifests: %w", err)
+	}
+	return data, nil
 }
 
 // Timers of the sessions, in seconds: those of the speaker that is built in. A

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/input"
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // CloudConfigFile is a cloud-config to merge into user-data.
@@ -63,13 +64,11 @@ func (c Contents) With(files ...CloudConfigFile) (Contents, error) {
 		if len(node.Content) == 0 {
 			continue
 		}
-		var b strings.Builder
-		e := yaml.NewEncoder(&b)
-		e.SetIndent(2)
-		if err := errors.Join(e.Encode(node), e.Close()); err != nil {
+		data, err := yamltext.Marshal(node)
+		if err != nil {
 			return Contents{}, m.errorf(pair[0], "%v", err)
 		}
-		*to += escapeYAML(b.String())
+		*to += escapeYAML(string(data))
 	}
 	return c, nil
 }

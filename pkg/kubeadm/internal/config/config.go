@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,9 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"gopkg.in/yaml.v3"
-
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -352,18 +350,11 @@ func joinPrefixes(ps []netip.Prefix) string {
 }
 
 func marshalDocuments(docs ...any) ([]byte, error) {
-	var b bytes.Buffer
-	e := yaml.NewEncoder(&b)
-	e.SetIndent(2)
-	for _, d := range docs {
-		if err := e.Encode(d); err != nil {
-			return nil, fmt.Errorf("encoding the kubeadm configuration: %w", err)
-		}
-	}
-	if err := e.Close(); err != nil {
+	data, err := yamltext.Marshal(docs...)
+	if err != nil {
 		return nil, fmt.Errorf("encoding the kubeadm configuration: %w", err)
 	}
-	return b.Bytes(), nil
+	return data, nil
 }
 
 // checkNode rejects values that kubeadm would accept, but that produce a broken node.

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 )
 
 // ClusterKind is the kind of a ClusterConfiguration, and its key in the kubeadm-config ConfigMap.
@@ -107,7 +109,7 @@ func AddAPIServerFlags(configuration *yaml.Node, args []Arg) (changed bool, err 
 	if len(have) == before {
 		return false, nil
 	}
-	return true, list.Encode(have)
+	return true, yamltext.Encode(list, have)
 }
 
 // AddCertSANs adds the SANs that a ClusterConfiguration does not have yet.
@@ -128,7 +130,7 @@ func AddCertSANs(configuration *yaml.Node, names []string) (changed bool, err er
 	if !changed {
 		return false, nil
 	}
-	return true, list.Encode(have)
+	return true, yamltext.Encode(list, have)
 }
 
 // child returns the node for a key, and creates it if it is missing. It returns nil if the node

@@ -12,6 +12,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/mustermetal/muster/pkg/internal/yamltext"
 	"github.com/mustermetal/muster/pkg/kubeadm/internal/etcd"
 	"github.com/mustermetal/muster/pkg/layout"
 )
@@ -151,7 +152,7 @@ func setList[T comparable](p StaticPod, configuration *yaml.Node, key string, be
 	if list == nil {
 		return false, fmt.Errorf("%s.%s must be a list in %s", p.key, key, apiVersion)
 	}
-	return true, list.Encode(after)
+	return true, yamltext.Encode(list, after)
 }
 
 func keysOfBoth[V any](a, b map[string]V) []string {

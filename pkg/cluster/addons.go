@@ -71,10 +71,14 @@ var (
 // cluster file into it.
 func (v *validator) addons(read func(path string) ([]byte, error)) {
 	const at = "spec.addons"
-	var names []string
+	names := map[string]int{}
 	for i := range v.Spec.Addons {
 		a, p := &v.Spec.Addons[i], index(at, i)
-		names = append(names, a.Name)
+		if j, twice := names[a.Name]; !twice {
+			names[a.Name] = i
+		} else if a.Name != "" {
+			v.errorf(p+".name", "add-on names must be unique", "%q is already used by element %d", abbreviate(a.Name), j)
+		}
 		v.name(p+".name", a.Name)
 		v.addonSource(p, *a)
 		if a.File != "" && !path.IsAbs(a.File) {
@@ -87,14 +91,6 @@ func (v *validator) addons(read func(path string) ([]byte, error)) {
 		}
 		if _, given := v.values[p+".timeout"]; given && a.Timeout < time.Second {
 			v.errorf(p+".timeout", "for example 5m", "invalid timeout %s: must be at least 1s", a.Timeout)
-		}
-	}
-	for i, name := range names {
-		for j := range i {
-			if name == names[j] && name != "" {
-				v.errorf(index(at, i)+".name", "add-on names must be unique", "%q is already used by element %d", abbreviate(name), j)
-				break
-			}
 		}
 	}
 	v.podNetwork()
@@ -134,6 +130,9 @@ func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error))
 		v.errorf(p, "run `userdata render` to embed it, or use an absolute path in the server image", "%q is relative to the original cluster file and was not embedded in this copy", abbreviate(a.File))
 		return
 	}
+	if v.included > maxIncluded {
+		return // reported at the file that exceeded the limit
+	}
 	data, err := read(a.File)
 	switch {
 	case errors.Is(err, input.ErrTooLarge):
@@ -142,7 +141,7 @@ func (v *validator) embed(p string, a *Addon, read func(string) ([]byte, error))
 		v.errorf(p, "use a path relative to the cluster file", "cannot read the file: %v", err)
 	case len(data) > addonMax:
 		v.errorf(p, "use url and sha256", "%q is %d bytes, which exceeds the limit of %d", a.File, len(data), addonMax)
-	default:
+	case v.include(p, data):
 		a.File, a.Inline = "", v.manifests(p, string(Text(data)))
 	}
 }
@@ -165,7 +164,7 @@ func (v *validator) manifests(p, text string) string {
 			break
 		}
 		if err != nil {
-			at, message, hint := mistake(masked)
+			at, message, hint := v.mistake(masked)
 			if strings.Contains(text, "{{") {
 				hint = elsewhere
 			}
@@ -188,6 +187,7 @@ func (v *validator) manifests(p, text string) string {
 		if doc.Content[0].Kind != yaml.MappingNode {
 			err = errors.New("expected a mapping, got " + describe(doc.Content[0]))
 		} else {
+			prune(&doc, "apiVersion", "kind", "metadata", "name")
 			err = doc.Decode(&o)
 		}
 		if err != nil {

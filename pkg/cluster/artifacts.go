@@ -81,18 +81,21 @@ func (v *validator) artifacts() {
 			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a valid version", abbreviate(version))
 		}
 	}
-	var names []string
+	names := map[string]bool{}
 	for i, image := range a.Images {
 		p := index(at+".images", i)
 		v.name(p+".name", image.Name)
-		if slices.Contains(names, image.Name) && image.Name != "" {
+		if names[image.Name] && image.Name != "" {
 			v.errorf(p+".name", "archive names must be unique", "duplicate archive name %q", image.Name)
 		}
-		names = append(names, image.Name)
+		names[image.Name] = true
+		var file string
 		for j, u := range image.URLs {
 			v.artifactURL(index(p+".urls", j), u, "for example http://10.0.0.5/images-ARCH.tar")
-			if path.Base(u) != path.Base(image.URLs[0]) {
-				v.errorf(index(p+".urls", j), "rename the file to "+path.Base(image.URLs[0]), "must have the same file name as the first URL")
+			if j == 0 {
+				file = path.Base(u)
+			} else if path.Base(u) != file {
+				v.errorf(index(p+".urls", j), "rename the file to "+file[:min(len(file), 255)], "must have the same file name as the first URL")
 			}
 		}
 	}
@@ -157,8 +160,9 @@ func (s Spec) WantedWith(lock Lock) []Artifact {
 		list = append(list, Artifact{Name: ImageArtifact(image.Name), URLs: image.URLs, Sums: sumsOfOwn, Unpublished: true})
 	}
 	list = append(list, s.images()...)
+	all := s.Architectures()
 	for i := range list {
-		list[i].Architectures = s.Architectures()
+		list[i].Architectures = all
 	}
 	if agent, ok := s.agentArtifact(lock); ok {
 		list = append(list, agent)
@@ -172,7 +176,7 @@ func (s Spec) Architectures() []string {
 	if len(s.Artifacts.Architectures) == 0 {
 		return architectures
 	}
-	return slices.Sorted(slices.Values(s.Artifacts.Architectures))
+	return slices.Clip(slices.Compact(slices.Sorted(slices.Values(s.Artifacts.Architectures))))
 }
 
 // mirrored is a publisher's path at each base.

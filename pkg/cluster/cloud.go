@@ -72,17 +72,17 @@ func (v *validator) cloudAddon(p, name string) {
 				"no Deployment, DaemonSet or StatefulSet in add-on %s tolerates %s, which taints every node until the cloud controller manager is running", name, uninitialized)
 		}
 	}
-	var kept []string // what the taint keeps out, as a wait names it
+	kept := map[string]bool{} // what the taint keeps out, as a wait names it
 	for _, a := range v.Spec.Addons[:at+1] {
 		for _, w := range workloads(a.Inline) {
 			if !w.starts() {
-				kept = append(kept, w.ref())
+				kept[w.ref()] = true
 			}
 		}
 	}
 	for i, a := range v.Spec.Addons[:at+1] {
 		for j, w := range a.Wait {
-			if !slices.Contains(kept, w.Namespace+" "+w.Rollout) && !slices.Contains(kept, w.Namespace+" "+w.Of) {
+			if !kept[w.Namespace+" "+w.Rollout] && !kept[w.Namespace+" "+w.Of] {
 				continue
 			}
 			v.errorf(index(index("spec.addons", i)+".wait", j), "move "+name+" before this add-on in the list, or remove the wait",
@@ -131,6 +131,7 @@ func workloads(text string) []workload {
 		if dec.Decode(&doc) != nil { // its end; what is no YAML was said already
 			return found
 		}
+		prune(&doc, "items", "kind", "metadata", "name", "namespace", "spec", "template", "tolerations", "key", "operator", "value", "effect")
 		var list struct{ Items []yaml.Node }
 		objects := []yaml.Node{doc}
 		if doc.Decode(&list) == nil && len(list.Items) > 0 {

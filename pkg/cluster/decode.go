@@ -52,11 +52,16 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 	d := newDecoder(name, data)
 	d.stored = server || beside.noLock && beside.Read == nil
 	data = Text(data)
-	if root := d.document(data, Kind); root != nil {
+	if root := d.document(data, Kind); root != nil && d.bounded(root, d.stored) {
 		d.value(root, "", "", reflect.ValueOf(&c).Elem())
 		c = withDefaults(c)
 		v := validator{report: d.report, Cluster: c, formed: beside.Formed || c.Spec.Join.CA != "", unlocked: beside.noLock}
 		v.stored = d.stored
+		if !v.withinLimits() {
+			problems := d.asWritten(v.sorted())
+			excerpts(problems, data)
+			return c, problems
+		}
 		if beside.Lock != nil {
 			v.apply(beside.Lock)
 		}

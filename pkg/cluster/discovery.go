@@ -102,6 +102,7 @@ func (v *validator) discovery() {
 	const at = "spec.discovery"
 	var all []string // static addresses
 	var ways []string
+	seen := map[netip.Addr]bool{}
 	for i, d := range v.Spec.Discovery {
 		p := index(at, i)
 		set := d.ways()
@@ -119,18 +120,19 @@ func (v *validator) discovery() {
 			v.errorf(p+".eip", "set kubernetes.endpoint, or list server addresses: - static: [10.99.14.9]", "requires kubernetes.endpoint to be set")
 		}
 		for j, a := range d.Static {
-			v.staticSeed(fmt.Sprintf("%s.static[%d]", p, j), a, all)
+			v.staticSeed(fmt.Sprintf("%s.static[%d]", p, j), a, seen[a])
+			seen[a] = true
 			all = append(all, a.String())
 		}
 	}
 	v.enoughDiscovery(at, ways, all)
 }
 
-func (v *validator) staticSeed(p string, a netip.Addr, all []string) {
+func (v *validator) staticSeed(p string, a netip.Addr, twice bool) {
 	if !isUnicast(a) {
 		v.errorf(p, "use the private address of a founding server", "%s is not a valid server address", a)
 	}
-	if slices.Contains(all, a.String()) {
+	if twice {
 		v.errorf(p, "remove the duplicate", "%s is listed twice", a)
 	}
 	v.example(p, a)

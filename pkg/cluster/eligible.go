@@ -42,7 +42,11 @@ func (e Eligible) Selects(hostname string, tags []string) (bool, error) {
 // domain that begins like it, and the other way round, unless several in the list do.
 func lists(list []string, node string) bool {
 	var alike []string
+	short := shortName(node)
 	for _, name := range list {
+		if name = strings.TrimSpace(name); len(name) < len(short) || !strings.EqualFold(name[:len(short)], short) {
+			continue // cheaper than normalising every name for every server
+		}
 		if name = nodeName(name); name == node {
 			return true
 		}
@@ -98,6 +102,9 @@ func (v *validator) nodes(at string, list []string) int {
 func (v *validator) enough(servers []StaticServer) {
 	const at = "spec.servers.eligible"
 	e, k := v.Spec.Servers.Eligible, v.Spec.Servers.ControlPlanes
+	if v.formed {
+		return
+	}
 	var common []string
 	for _, s := range servers {
 		if s.Match.All {
@@ -118,7 +125,7 @@ func (v *validator) enough(servers []StaticServer) {
 			n++
 		}
 	}
-	if n < k && v.fine("spec.servers.controlPlanes", at, "spec.static") && !v.formed {
+	if n < k && v.fine("spec.servers.controlPlanes", at, "spec.static") {
 		v.errorf(at, "select more servers from spec.static, or lower controlPlanes", "selects %s in spec.static, but controlPlanes is %d", count(n, "server"), k)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -33,13 +34,25 @@ func excerpts(problems []Problem, data []byte) {
 			line, shown, last = []rune(text), []rune(strings.TrimRight(cover(before, text), " \t")), p.Line
 			hide = hider(text)
 		}
-		p.Path, p.Message, p.Hint = hide.Replace(p.Path), hide.Replace(p.Message), hide.Replace(p.Hint)
+		p.Path, p.Message, p.Hint = clip(hide.Replace(p.Path)), clip(hide.Replace(p.Message)), clip(hide.Replace(p.Hint))
 		p.Col = min(max(p.Col, 1), len(line)+1)
 		p.EndCol = extent(line, p.Col)
 		if len(shown) > 0 {
 			p.excerpt = excerpt(shown, p.Line, p.Col, p.EndCol)
 		}
 	}
+}
+
+// maxText is the length in characters of the longest path, message or hint.
+const maxText = 600
+
+// clip removes the middle of a text that is too long, because the fact often follows the value.
+func clip(text string) string {
+	if utf8.RuneCountInString(text) <= maxText {
+		return text
+	}
+	r := []rune(text)
+	return string(r[:maxText/2]) + "…" + string(r[len(r)-maxText/2+1:])
 }
 
 // excerpt draws a line, or a part of it, and the mark below.
@@ -96,7 +109,7 @@ func window(length, from int) (begin, end int) {
 
 // secretWord is the key of a secret; in what is passed on to others they are
 // recognised by the words that people use.
-const secretWord = `(?i)\b(?:\w*secret|\w*secret\w*key|md5|\w*password|passwd|\w*token|auth)["']?\s*[:=]\s*`
+const secretWord = `(?i)(?:secret(?:\w*key)?|password|token|\b(?:md5|passwd|auth))["']?\s*[:=]\s*`
 
 var (
 	secretValue = regexp.MustCompile(secretWord + `(\S.*)$`)
@@ -104,20 +117,49 @@ var (
 	userInfo    = regexp.MustCompile(`://([^/@\s]*:[^/@\s]*)@`)
 	ageIdentity = regexp.MustCompile(`(?i)AGE-SECRET-KEY-(\S+)`)
 	proxyUser   = regexp.MustCompile(`\bhttps?(?:["']\s*:|:\s)\s*["']?(?:\w+://)?(\S.*)@`) // also in an invalid URL
-	secrets     = []*regexp.Regexp{secretValue, proxyUser, userInfo, ageIdentity, privateKey}
-	secretStart = regexp.MustCompile(`^["']?([^\s"',\]}]{10,})`) // a shorter word may be one of the message's own
-	visible     = regexp.MustCompile(`\S`)
+	secretStart = regexp.MustCompile(`^["']?([^\s"',\]}]{10,})`)                           // a shorter word may be one of the message's own
 )
+
+// secretKeys are the words in secretWord.
+var secretKeys = []string{"secret", "md5", "passw", "token", "auth"}
+
+// secretsIn returns the patterns that may match a line. Searching for a word is much faster than
+// running a regular expression, and a whole file may be one line.
+func secretsIn(line string) (patterns []*regexp.Regexp) {
+	line = strings.ToLower(line)
+	for _, s := range []struct {
+		pattern *regexp.Regexp
+		words   []string
+	}{
+		{secretValue, secretKeys}, {proxyUser, []string{"@"}}, {userInfo, []string{"@"}},
+		{ageIdentity, []string{"age-secret-key-"}}, {privateKey, []string{"private key-", "putty-"}},
+	} {
+		if slices.ContainsFunc(s.words, func(word string) bool { return strings.Contains(line, word) }) {
+			patterns = append(patterns, s.pattern)
+		}
+	}
+	return patterns
+}
+
+// asterisks replaces all but white space.
+func asterisks(text string) string {
+	return strings.Map(func(r rune) rune {
+		if strings.ContainsRune(" \t\n\f\r", r) {
+			return r
+		}
+		return '*'
+	}, text)
+}
 
 // cover puts asterisks over the secrets of a line, one for each character, so that
 // columns stay. before is the line above.
 func cover(before, line string) string {
-	if secretBlock.MatchString(before) {
-		return visible.ReplaceAllString(line, "*")
+	if slices.Contains(secretsIn(before), secretValue) && secretBlock.MatchString(before) {
+		return asterisks(line)
 	}
-	for _, secret := range secrets {
+	for _, secret := range secretsIn(line) {
 		if at := secret.FindStringSubmatchIndex(line); at != nil {
-			line = line[:at[2]] + visible.ReplaceAllString(line[at[2]:at[3]], "*") + line[at[3]:]
+			line = line[:at[2]] + asterisks(line[at[2]:at[3]]) + line[at[3]:]
 		}
 	}
 	return line
@@ -126,16 +168,16 @@ func cover(before, line string) string {
 // hider takes the secrets of a line out of a message that quotes them, whole or abbreviated: one
 // in the wrong place is not known by its type.
 func hider(line string) *strings.Replacer {
+	const shortest, longest = 10, 200
 	var pairs []string
-	for _, secret := range secrets {
+	for _, secret := range secretsIn(line) {
 		found := secret.FindStringSubmatch(line)
 		if found != nil {
-			found = secretStart.FindStringSubmatch(found[1])
+			found = secretStart.FindStringSubmatch(found[1][:min(len(found[1]), 2*longest)])
 		}
 		if found == nil {
 			continue
 		}
-		const shortest, longest = 10, 200
 		for n := min(len(found[1]), longest); n >= shortest; n-- {
 			pairs = append(pairs, found[1][:n], Hidden)
 		}

@@ -90,8 +90,9 @@ func (v *validator) firewall() {
 	if len(f.APIServerFrom) > 0 && v.Spec.Kubernetes.Endpoint.Address == "" && v.fine("spec.kubernetes.endpoint") {
 		v.errorf(at+".apiServerFrom", "remove it, or open port 6443 with network.firewall.allow", "has no effect without an endpoint")
 	}
+	guarded := append(v.Spec.Ports.GuardedPorts(), NodePorts)
 	for i, o := range f.Allow {
-		v.opening(index(at+".allow", i), o)
+		v.opening(index(at+".allow", i), o, guarded)
 	}
 }
 
@@ -104,7 +105,7 @@ func (v *validator) sources(path string, list []netip.Prefix) {
 	}
 }
 
-func (v *validator) opening(path string, o Opening) {
+func (v *validator) opening(path string, o Opening, guarded []PortRange) {
 	v.sources(path+".from", o.From)
 	if o.Port == 0 || !v.fine(path+".through") {
 		return
@@ -113,7 +114,6 @@ func (v *validator) opening(path string, o Opening) {
 		v.errorf(path+".through", "use the last port of the range", "%d is lower than the first port, %d", o.Through, o.Port)
 		return
 	}
-	guarded := append(v.Spec.Ports.GuardedPorts(), NodePorts)
 	next := int(o.Port) // the first port that no range has yet
 	for _, g := range guarded {
 		if int(g.First) <= next && next <= int(g.Last) {

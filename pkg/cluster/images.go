@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"slices"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -97,9 +96,13 @@ func (v *validator) hasImages(lock *Lock) {
 	if lock == nil || len(lock.Images) == 0 {
 		return
 	}
+	pinned := map[string]bool{}
+	for _, i := range lock.Images {
+		pinned[i.Name] = true
+	}
 	for _, want := range append(v.Spec.NamedImages(), v.Spec.Kubernetes.APIServerImage()) {
-		if !slices.ContainsFunc(lock.Images, func(i LockedImage) bool { return i.Name == want.Name }) {
-			v.errorf("spec.artifacts", "run `userdata lock` and review the changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), want.For)
+		if !pinned[want.Name] {
+			v.errorf("spec.artifacts", "run `userdata lock` and review the changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), abbreviate(want.For))
 		}
 	}
 }

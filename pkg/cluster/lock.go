@@ -75,7 +75,7 @@ func ParseLock(name string, data []byte) (Lock, []Problem) {
 	var l Lock
 	d := newDecoder(name, data)
 	data = Text(data)
-	if root := d.document(data, LockKind); root != nil {
+	if root := d.document(data, LockKind); root != nil && d.bounded(root, false) {
 		d.value(root, "", "", reflect.ValueOf(&l).Elem())
 		v := validator{report: d.report}
 		v.pins("artifacts", l.Artifacts)
@@ -89,14 +89,14 @@ func ParseLock(name string, data []byte) (Lock, []Problem) {
 
 // pins checks a list of pins at path.
 func (v *validator) pins(path string, list []Pin) {
-	var names []string
+	names := map[string]bool{}
 	for i, p := range list {
 		at := index(path, i)
 		v.pin(at, p)
-		if slices.Contains(names, p.Name) && p.Name != "" {
+		if names[p.Name] && p.Name != "" {
 			v.errorf(at+".name", "keep one of them and run `userdata lock`", "%s is pinned twice", p.Name)
 		}
-		names = append(names, p.Name)
+		names[p.Name] = true
 	}
 }
 
@@ -159,31 +159,50 @@ func (v *validator) apply(lock *Lock) {
 	if len(lock.Images) > 0 {
 		wanted = append(wanted, v.Spec.ArchiveOf(lock.Images))
 	}
+	pins := map[string]Pin{}
+	for _, pin := range slices.Backward(lock.Artifacts) {
+		pins[pin.Name] = pin
+	}
+	var at, first string
+	stale := 0
 	for _, want := range wanted {
-		pin, ok := lock.Find(want.Name)
-		stale := ""
-		switch {
-		case !ok:
-			stale = "has no digest for " + want.Name
-		case pin.Version != want.Version:
-			stale = fmt.Sprintf("pins %s %s, expected %s", pin.Name, or(pin.Version, "without a version"), or(want.Version, "none"))
-		case !slices.Equal(pin.URLs, want.URLs):
-			stale = fmt.Sprintf("pins %s from %s, expected %s", pin.Name, or(strings.Join(pin.URLs, " "), "no URL"), or(strings.Join(want.URLs, " "), "none"))
-		}
-		for _, arch := range want.Architectures {
-			if stale == "" && pin.For(arch).SHA256 == "" {
-				stale = fmt.Sprintf("has no digest for %s on %s", pin.Name, arch)
-			}
-		}
-		if stale == "" {
-			v.take(pin)
+		why := outdated(pins[want.Name], want)
+		if why == "" {
+			v.take(pins[want.Name])
 			continue
 		}
-		v.errorf(placeOf(want.Name), "run `userdata lock` and review the changes", "the lock file %s", stale)
+		if stale++; stale == 1 {
+			at, first = placeOf(want.Name), why
+		}
 		if want.Name == AgentArtifact {
-			v.broken["spec.agent.sha256"] = true // said already
+			v.broken["spec.agent.sha256"] = true // reported below
 		}
 	}
+	// One edit, such as another mirror, outdates many pins, and one command updates them all.
+	if stale > 1 {
+		first += "; " + are(stale-1, "more artifact") + " out of date"
+	}
+	if stale > 0 {
+		v.errorf(at, "run `userdata lock` and review the changes", "the lock file %s", first)
+	}
+}
+
+// outdated says how a pin differs from what the cluster file asks for, or "" if it does not.
+func outdated(pin Pin, want Artifact) string {
+	switch {
+	case pin.Name != want.Name:
+		return "has no digest for " + want.Name
+	case pin.Version != want.Version:
+		return fmt.Sprintf("pins %s %s, expected %s", pin.Name, or(pin.Version, "without a version"), or(want.Version, "none"))
+	case !slices.Equal(pin.URLs, want.URLs):
+		return fmt.Sprintf("pins %s from %s, expected %s", pin.Name, or(strings.Join(pin.URLs, " "), "no URL"), or(strings.Join(want.URLs, " "), "none"))
+	}
+	for _, arch := range want.Architectures[:min(len(want.Architectures), len(architectures))] { // any more are reported as invalid
+		if pin.For(arch).SHA256 == "" {
+			return fmt.Sprintf("has no digest for %s on %s", pin.Name, arch)
+		}
+	}
+	return ""
 }
 
 // take puts one pin where servers read it.

@@ -77,14 +77,16 @@ func (v *validator) nodeRules() {
 		for _, key := range sortedKeys(r.Labels) {
 			v.nodeLabel(p+".labels."+key, key, r.Labels[key])
 		}
+		taints := map[[2]string]bool{}
 		for j, t := range r.Taints {
 			v.nodeTaint(index(p+".taints", j), t)
 			if r.Match.All && (t.Effect == "NoSchedule" || t.Effect == "NoExecute") {
 				v.warnf(index(p+".taints", j), "match only a subset of the nodes", "prevents CoreDNS from running on any node, so pods cannot resolve Service names")
 			}
-			if slices.ContainsFunc(r.Taints[:j], func(o NodeTaint) bool { return o.Key == t.Key && o.Effect == t.Effect && t.Key != "" }) {
+			if taints[[2]string{t.Key, t.Effect}] && t.Key != "" {
 				v.errorf(index(p+".taints", j), "keep one of them", "duplicate taint %s with effect %s", abbreviate(t.Key), t.Effect)
 			}
+			taints[[2]string{t.Key, t.Effect}] = true
 		}
 	}
 }

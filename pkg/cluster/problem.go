@@ -69,7 +69,38 @@ type report struct {
 	values   map[string]place // of a path's value
 	keys     map[string]place // of a path's key
 	broken   map[string]bool  // paths whose value was refused already
+
+	brokenInOrder []string // the keys of broken, sorted on demand
+	omitted       [2]tally // errors and warnings beyond maxProblems
+	reparsed      int      // bytes parsed again to locate syntax errors
+	included      int      // bytes read from the files that the cluster file names
 }
+
+// maxProblems is the number of errors that are reported for a file, and separately the number of
+// warnings, so that warnings never displace an error. The first ones in the file are kept.
+const maxProblems = 100
+
+// tally counts the problems of one severity that are not reported.
+type tally struct {
+	count int
+	first place
+}
+
+func (r *report) tally(s Severity) *tally {
+	if s == SeverityError {
+		return &r.omitted[0]
+	}
+	return &r.omitted[1]
+}
+
+// omits reports whether a problem at a place would only be counted. Callers can then skip an
+// expensive hint.
+func (r *report) omits(s Severity, at place) bool {
+	t := r.tally(s)
+	return t.count > 0 && t.first.compare(at) < 0
+}
+
+func (p place) compare(q place) int { return cmp.Or(p.line-q.line, p.col-q.col) }
 
 // errorf reports an error at the value of path.
 func (r *report) errorf(path, hint, format string, args ...any) {
@@ -96,15 +127,22 @@ func (r *report) add(s Severity, at place, path, hint, message string) {
 	if !r.fine(path) {
 		return
 	}
+	if r.omits(s, at) {
+		r.tally(s).count++
+		return
+	}
 	r.problems = append(r.problems, Problem{
 		File: r.file, Line: at.line, Col: at.col, Path: path, Message: message, Hint: hint, Severity: s,
 	})
+	if len(r.problems) > 4*maxProblems {
+		r.trim()
+	}
 }
 
 // fine says that none of the paths, nor anything above one, was refused.
 func (r *report) fine(paths ...string) bool {
 	for _, p := range paths {
-		for ; ; p = parent(p) {
+		for ; ; p = above(p) {
 			if r.broken[p] {
 				return false
 			}
@@ -118,17 +156,20 @@ func (r *report) fine(paths ...string) bool {
 
 // whole says that nothing at or below path was refused, so that it may be judged as one.
 func (r *report) whole(path string) bool {
-	for p := range r.broken {
-		if p == path || strings.HasPrefix(p, path+".") || strings.HasPrefix(p, path+"[") {
+	if len(r.brokenInOrder) != len(r.broken) { // paths are only ever added
+		r.brokenInOrder = sortedKeys(r.broken)
+	}
+	for _, prefix := range []string{path + ".", path + "["} {
+		if i, _ := slices.BinarySearch(r.brokenInOrder, prefix); i < len(r.brokenInOrder) && strings.HasPrefix(r.brokenInOrder[i], prefix) {
 			return false
 		}
 	}
-	return true
+	return !r.broken[path]
 }
 
 // place finds path, or the nearest thing above it that stands in the file.
 func (r *report) place(path string, in map[string]place) place {
-	for ; path != ""; path = parent(path) {
+	for ; path != ""; path = above(path) {
 		if at, ok := in[path]; ok {
 			return at
 		}
@@ -136,13 +177,47 @@ func (r *report) place(path string, in map[string]place) place {
 	return place{1, 1}
 }
 
-// sorted puts problems in the order of the file, the same in every run.
-func (r *report) sorted() []Problem {
+// trim puts the problems in the order of the file, the same in every run, and counts those
+// beyond maxProblems instead of keeping them.
+func (r *report) trim() {
 	slices.SortStableFunc(r.problems, func(a, b Problem) int {
-		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Col, b.Col), strings.Compare(a.Path, b.Path), strings.Compare(a.Message, b.Message))
+		if order := (place{a.Line, a.Col}).compare(place{b.Line, b.Col}); order != 0 {
+			return order
+		}
+		return cmp.Or(strings.Compare(a.Path, b.Path), strings.Compare(a.Message, b.Message))
 	})
-	return r.problems
+	kept := map[Severity]int{}
+	r.problems = slices.DeleteFunc(r.problems, func(p Problem) bool {
+		if kept[p.Severity]++; kept[p.Severity] <= maxProblems {
+			return false
+		}
+		t, at := r.tally(p.Severity), place{p.Line, p.Col}
+		if t.count++; t.count == 1 || at.compare(t.first) < 0 {
+			t.first = at
+		}
+		return true
+	})
 }
+
+// sorted returns the problems in the order of the file, followed by the numbers of those that
+// were omitted.
+func (r *report) sorted() []Problem {
+	r.trim()
+	problems := r.problems
+	for _, s := range []Severity{SeverityWarning, SeverityError} {
+		if t := r.tally(s); t.count > 0 {
+			problems = append(problems, Problem{
+				File: r.file, Line: t.first.line, Col: t.first.col, Severity: s,
+				Message: fmt.Sprintf("%s not shown, starting here; only the first %d are listed", are(t.count, "more "+string(s)), maxProblems),
+			})
+		}
+	}
+	return problems
+}
+
+// above is parent for walking up a path. It skips the end of a very long path, where every dot
+// in a key would cost a lookup.
+func above(path string) string { return parent(path[:min(len(path), 256)]) }
 
 // parent cuts the last step off a path: a.b[1] -> a.b -> a -> "".
 func parent(path string) string {

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 )
@@ -83,11 +84,12 @@ func (s Spec) noProxy() []string {
 	// A range sorts before those that it contains, which are dropped: user-data has a size limit.
 	slices.SortFunc(ranges, func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) })
 	var last netip.Prefix
+	var outer []netip.Prefix // sorted and disjoint
 	for _, p := range ranges {
 		if last.Contains(p.Addr()) {
 			continue
 		}
-		if last = p; p.IsSingleIP() {
+		if last, outer = p, append(outer, p); p.IsSingleIP() {
 			names = append(names, p.Addr().String())
 		} else {
 			names = append(names, p.String())
@@ -98,7 +100,8 @@ func (s Spec) noProxy() []string {
 	for _, address := range slices.Concat(s.Agent.URLs, s.Artifacts.Mirrors) {
 		a, err := netip.ParseAddr(hostOf(address))
 		// The cluster file may not name the subnet that the servers share with `userdata serve`.
-		if err == nil && (a.IsPrivate() || slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Contains(a) })) {
+		next := sort.Search(len(outer), func(i int) bool { return a.Less(outer[i].Addr()) })
+		if err == nil && (a.IsPrivate() || next > 0 && outer[next-1].Contains(a)) {
 			names = append(names, a.String())
 		}
 	}

@@ -191,7 +191,11 @@ func Secrets(c Cluster) (secrets []string) {
 			all = append(all, r.Username+":"+r.Password.Reveal())
 		}
 	}
-	return slices.DeleteFunc(all, func(text string) bool { return text == "" || slices.Contains(shown, text) })
+	slices.Sort(shown)
+	return slices.DeleteFunc(all, func(text string) bool {
+		_, public := slices.BinarySearch(shown, text)
+		return text == "" || public
+	})
 }
 
 func texts(v reflect.Value) (all []string) {

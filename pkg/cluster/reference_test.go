@@ -40,6 +40,10 @@ editors, PowerShell's ` + "`>`" + ` and web forms. Invisible characters, such as
 strings, and are reported as errors elsewhere. YAML 1.1 tools (Ansible, PyYAML, Ruby) convert ` + "`on` and `yes` to `true`" + `. muster restores the
 original value where it is unambiguous.
 
+A cluster file or lock file can have at most 1 MiB and 175,000 keys and values. The first 100 errors and the first 100 warnings are listed,
+followed by the number of the others. A new cluster can have at most 5,000 servers in ` + "`spec.static` and in `spec.servers.eligible.list`" + `,
+1,000 node rules, 253 characters in a hostname pattern, and 256 tags, 256 addresses and 32 routers per server.
+
 The following example is a complete cluster file:
 
 ` + "```yaml" + `

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"net/url"
-	"slices"
 	"strings"
 )
 
@@ -33,16 +32,20 @@ type Registry struct {
 const DefaultRegistry = "_default"
 
 func (v *validator) registries(read func(string) ([]byte, error)) {
-	var names []string
+	names, needsTLS := map[string]int{}, map[string]bool{}
+	for _, r := range v.Spec.Registries {
+		needsTLS[r.Name] = needsTLS[r.Name] || r.Username != "" && !r.PlainHTTP
+	}
 	for i := range v.Spec.Registries {
 		r, at := &v.Spec.Registries[i], index("spec.registries", i)
 		v.registryName(at, *r)
-		if j := slices.Index(names, r.Name); j >= 0 && r.Name != "" {
+		if j, twice := names[r.Name]; !twice {
+			names[r.Name] = i
+		} else if r.Name != "" {
 			v.errorf(at+".name", "merge the two entries", "%q is already used by element %d", abbreviate(r.Name), j)
 		}
-		names = append(names, r.Name)
 		for j, mirror := range r.Mirrors {
-			v.registryMirror(index(at+".mirrors", j), mirror)
+			v.registryMirror(index(at+".mirrors", j), mirror, needsTLS)
 		}
 		v.distinct(at+".mirrors", r.Mirrors)
 		if r.CA != "" && r.PlainHTTP {
@@ -69,14 +72,14 @@ func (v *validator) registryName(at string, r Registry) {
 	}
 }
 
-func (v *validator) registryMirror(at, mirror string) {
+func (v *validator) registryMirror(at, mirror string, needsTLS map[string]bool) {
 	u, err := url.Parse(mirror)
 	switch {
 	case err != nil || !isServerURL(u):
 		v.errorf(at, "for example https://mirror.example.net", "must be an http or https URL with a host and no query")
 	case u.User != nil:
 		v.errorf(at, "add an entry with name: "+u.Host+", username and passwordFile", "must not contain credentials")
-	case u.Scheme == "http" && slices.ContainsFunc(v.Spec.Registries, func(r Registry) bool { return r.Name == u.Host && r.Username != "" && !r.PlainHTTP }):
+	case u.Scheme == "http" && needsTLS[u.Host]:
 		v.errorf(at, "use https, or set plainHTTP in the entry for "+u.Host, "would send the password for %s unencrypted", u.Host)
 	}
 }

@@ -206,6 +206,10 @@ func (d *decoder) prefix(n *yaml.Node, path string, v reflect.Value) {
 // unknown reports a key that nothing in t is called, and returns the key that was
 // probably meant, or "".
 func (d *decoder) unknown(kn *yaml.Node, path string, t reflect.Type) string {
+	if at := (place{kn.Line, kn.Column}); d.omits(SeverityError, at) { // the hint is expensive
+		d.add(SeverityError, at, path, "", "unknown key")
+		return ""
+	}
 	keys := keysOf(t)
 	hint := "valid keys: " + strings.Join(keys, ", ")
 	near := nearest(kn.Value, keys)
@@ -368,7 +372,7 @@ func wanted(t reflect.Type) string {
 // abbreviate keeps a value short enough for one line of a terminal.
 func abbreviate(s string) string {
 	const limit = 60
-	if r := []rune(s); len(r) > limit {
+	if r := []rune(s[:min(len(s), 4*limit+4)]); len(r) > limit {
 		return string(r[:limit]) + "…"
 	}
 	return s

@@ -1,11 +1,11 @@
 package cluster
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"regexp"
-	"sort"
 	"strings"
 	"unicode/utf8"
 
@@ -20,18 +20,22 @@ func (d *decoder) syntax(data []byte) {
 			return
 		}
 	}
-	at, message, hint := mistake(data)
+	at, message, hint := d.mistake(data)
 	d.add(SeverityError, at, "", hint, message)
 }
 
 // mistake is why a text is not YAML, where a person must correct it.
-func mistake(data []byte) (at place, message, hint string) {
+func (r *report) mistake(data []byte) (at place, message, hint string) {
 	lines := strings.Split(string(data), "\n")
-	said := complain(lines)
-	stop := said.stops(lines)
+	said, read := complain(lines)
+	stop := r.stops(said, lines[:read])
 	// A quote that stays open ends at the next one, and only what follows is no YAML.
-	for before := complain(lines[:stop-1]); before.text != "" && !before.unfinished(); before = complain(lines[:stop-1]) {
-		said, stop = before, before.stops(lines[:stop-1])
+	for r.mayReparse(lines[:stop-1]) {
+		before, read := complain(lines[:stop-1])
+		if before.text == "" || before.unfinished() {
+			break
+		}
+		said, stop = before, r.stops(before, lines[:read])
 	}
 	for _, i := range []int{stop - 1, stop, stop - 2} { // a tab may end what the parser reads
 		if i < 0 || i >= len(lines) {
@@ -89,15 +93,43 @@ var (
 	ofMapping = regexp.MustCompile(`^did not find expected (key|'-'|',|<)`)
 )
 
-func complain(lines []string) (c complaint) {
+// lineReader reads at most one line at a time, and so knows how far the parser got.
+type lineReader struct {
+	rest string
+	read int // lines
+	open bool
+}
+
+func (l *lineReader) Read(p []byte) (int, error) {
+	if l.rest == "" {
+		return 0, io.EOF
+	}
+	if !l.open {
+		l.read++
+	}
+	n := copy(p, l.rest)
+	end := bytes.IndexByte(p[:n], '\n')
+	if l.open = end < 0; !l.open {
+		n = end + 1
+	}
+	l.rest = l.rest[n:]
+	return n, nil
+}
+
+// complain parses lines, and also returns how many of them the parser read.
+func complain(lines []string) (c complaint, read int) {
 	// yaml.v3 names no line where it means the first, so an empty one comes before.
-	dec := yaml.NewDecoder(strings.NewReader("\n" + strings.Join(lines, "\n")))
+	in := &lineReader{rest: "\n" + strings.Join(lines, "\n")}
+	dec := yaml.NewDecoder(in)
 	var err error
 	for err == nil {
 		err = dec.Decode(new(yaml.Node))
 	}
+	if read = max(in.read-1, 1); in.rest == "" {
+		read = len(lines)
+	}
 	if errors.Is(err, io.EOF) {
-		return c
+		return c, read
 	}
 	c.text = strings.TrimPrefix(err.Error(), "yaml: ")
 	if m := complaintLine.FindStringSubmatch(err.Error()); m != nil {
@@ -107,7 +139,7 @@ func complain(lines []string) (c complaint) {
 			c.line--
 		}
 	}
-	return c
+	return c, read
 }
 
 // unfinished says that the complaint is of brackets, which a beginning of the text may leave open.
@@ -117,7 +149,7 @@ func (c complaint) unfinished() bool {
 
 // stops is the line at which yaml.v3 gives up: the shortest beginning of the text about which it
 // complains in the same way ends there.
-func (c complaint) stops(lines []string) int {
+func (r *report) stops(c complaint, lines []string) int {
 	if c.line > 0 && !ofMapping.MatchString(c.text) {
 		return min(c.line, len(lines)) // it counts one more at the end of a text without a last line feed
 	}
@@ -125,5 +157,27 @@ func (c complaint) stops(lines []string) int {
 	if c.unfinished() {
 		end = ",,,," // of this it complains in another way than of brackets that are still open
 	}
-	return 1 + sort.Search(len(lines)-1, func(i int) bool { return complain(append(lines[:i+1:i+1], end)) == c })
+	// It is among the last lines that were read, so step back from there in growing steps.
+	low, high := 0, len(lines)
+	for step := 1; high-low > 1; step *= 2 {
+		n := max(high-step, (low+high)/2)
+		if !r.mayReparse(lines[:n]) {
+			break
+		}
+		if same, _ := complain(append(lines[:n:n], end)); same == c {
+			high = n
+		} else {
+			low = n
+		}
+	}
+	return high
+}
+
+// mayReparse limits the work of locating syntax errors. In a file that is close to MaxBytes,
+// the reported line can therefore be shortly after the error.
+func (r *report) mayReparse(lines []string) bool {
+	for _, line := range lines {
+		r.reparsed += len(line) + 1
+	}
+	return r.reparsed <= MaxBytes
 }

@@ -87,6 +87,9 @@ func (v *validator) fileBeside(at, file string, limit int, read func(string) ([]
 		v.errorf(at, "run `userdata render` to embed it", "%q is relative to the original cluster file and was not embedded in this copy", abbreviate(file))
 		return "", false
 	}
+	if v.included > maxIncluded {
+		return "", false // reported at the file that exceeded the limit
+	}
 	data, err := read(file)
 	switch {
 	case errors.Is(err, input.ErrTooLarge):
@@ -95,7 +98,7 @@ func (v *validator) fileBeside(at, file string, limit int, read func(string) ([]
 		v.errorf(at, relative, "cannot read the file: %v", err)
 	case len(data) > limit:
 		v.errorf(at, "user-data has a size limit: keep only what the servers need", "%q is %d bytes, which exceeds the limit of %d", abbreviate(file), len(data), limit)
-	default:
+	case v.include(at, data):
 		return string(Text(data)), true
 	}
 	return "", false

@@ -240,8 +240,11 @@ func (v *validator) name(path, name string) {
 
 // distinct reports elements that stand in a list twice.
 func (v *validator) distinct(path string, list []string) {
+	first := map[string]int{}
 	for i, s := range list {
-		if j := slices.Index(list, s); j < i && s != "" {
+		if j, twice := first[s]; !twice {
+			first[s] = i
+		} else if s != "" {
 			v.errorf(index(path, i), "remove it", "%q is listed twice, first as element %d", abbreviate(s), j)
 		}
 	}

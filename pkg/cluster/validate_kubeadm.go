@@ -116,20 +116,20 @@ func below(name string, dirs []string) string {
 }
 
 func (v *validator) extraVolumes(at string, volumes []ExtraVolume) {
+	names, mounts := map[string]bool{}, map[string]bool{}
 	for i, x := range volumes {
 		p := index(at, i)
 		v.name(p+".name", x.Name)
 		if slices.Contains(kubeadmVolumes, x.Name) {
 			v.errorf(p+".name", "use another name", "volume name %q is reserved by kubeadm", x.Name)
 		}
-		for _, other := range volumes[:i] {
-			if x.Name != "" && other.Name == x.Name {
-				v.errorf(p+".name", "must be unique for each volume", "%q is used twice", abbreviate(x.Name))
-			}
-			if x.MountPath != "" && other.MountPath == x.MountPath {
-				v.errorf(p+".mountPath", "must be unique for each volume", "%q is used twice", abbreviate(x.MountPath))
-			}
+		if x.Name != "" && names[x.Name] {
+			v.errorf(p+".name", "must be unique for each volume", "%q is used twice", abbreviate(x.Name))
 		}
+		if x.MountPath != "" && mounts[x.MountPath] {
+			v.errorf(p+".mountPath", "must be unique for each volume", "%q is used twice", abbreviate(x.MountPath))
+		}
+		names[x.Name], mounts[x.MountPath] = true, true
 		for key, given := range map[string]string{"hostPath": x.HostPath, "mountPath": x.MountPath} {
 			if given != "" && (!path.IsAbs(given) || path.Clean(given) != strings.TrimSuffix(given, "/") || given == "/") {
 				v.errorf(p+"."+key, "for example /etc/webhook", "%q must be the absolute path of a file or directory", abbreviate(given))
@@ -166,6 +166,7 @@ func (v *validator) featureGates() {
 		words := strings.Fields(line)
 		known[words[0]] = words[1:]
 	}
+	names, suggestions := sortedKeys(known), maxProblems // each one is compared with every name
 	for _, gate := range sortedKeys(v.Spec.Kubernetes.FeatureGates) {
 		fixed, found := known[gate]
 		since := 0
@@ -174,8 +175,11 @@ func (v *validator) featureGates() {
 		}
 		switch {
 		case !found:
-			hint := "check the documentation for Kubernetes " + v.Spec.Kubernetes.Version
-			if near := nearest(gate, sortedKeys(known)); near != "" {
+			hint := "check the documentation for Kubernetes " + abbreviate(v.Spec.Kubernetes.Version)
+			if suggestions--; suggestions < 0 {
+				names = nil
+			}
+			if near := nearest(gate, names); near != "" {
 				hint = "did you mean " + near + "?"
 			}
 			v.warnf(at+gate, hint, "unknown feature gate; Kubernetes components fail to start if they do not recognise it")

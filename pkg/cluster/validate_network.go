@@ -104,7 +104,10 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 	hint := "add {address: " + host + "/32, on: control-planes} to network.elasticIPs"
 	switch {
 	case len(known) > 0:
-		hint = "configured Elastic IPs: " + strings.Join(known, ", ")
+		hint = "configured Elastic IPs: " + strings.Join(known[:min(len(known), 8)], ", ")
+		if len(known) > 8 {
+			hint += fmt.Sprintf(" and %d more", len(known)-8)
+		}
 	case a.Is6():
 		hint = strings.Replace(hint, "/32", "/128", 1)
 	case !a.IsValid():
@@ -115,13 +118,14 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 
 func (v *validator) network() {
 	const at = "spec.network.elasticIPs"
+	one, isIP := v.Spec.Kubernetes.Endpoint.Addr()
 	for i, e := range v.Spec.Network.ElasticIPs {
 		p := index(at, i) + ".address"
 		a := e.Address.Addr()
 		if !e.Address.IsValid() {
 			continue
 		}
-		if one, ok := v.Spec.Kubernetes.Endpoint.Addr(); ok && e.Address.Contains(one) {
+		if isIP && e.Address.Contains(one) {
 			a = one // what is meant
 		}
 		if !e.Address.IsSingleIP() {
@@ -184,50 +188,6 @@ func (a span) overlaps(b span) bool {
 	return a.prefix.Overlaps(b.prefix)
 }
 
-// ranges reports every pair of ranges that must not share addresses.
-func (v *validator) ranges() {
-	spans := append(v.spans(), v.called()...)
-	var exclusive []int // only with one of these is a pair a problem, and they are few
-	for i, a := range spans {
-		others := exclusive
-		if a.exclusive {
-			others = make([]int, i)
-			for j := range others {
-				others[j] = j
-			}
-			exclusive = append(exclusive, i)
-		}
-		for _, j := range others {
-			b := spans[j]
-			if !a.overlaps(b) {
-				continue
-			}
-			at, other := a, b
-			if _, given := v.values[a.path]; !given { // a default: the person wrote the other one
-				at, other = b, a
-			}
-			where := "which is the default"
-			if _, given := v.values[other.path]; given {
-				where = fmt.Sprintf("defined on line %d", v.place(other.path, v.values).line)
-			}
-			v.errorf(at.path, v.remedy(at, other, spans), "%s overlaps %s, %s", at, other, where)
-		}
-	}
-}
-
-// remedy says which of two overlapping ranges to change, and to what.
-func (v *validator) remedy(at, other span, spans []span) string {
-	for _, s := range []span{at, other} {
-		list := map[string]string{podRange: "podSubnets", serviceRange: "serviceSubnets"}[s.what]
-		if free, ok := freeRange(s.what, v.Spec.Servers.Expect, spans); ok && s.prefix.Addr().Is4() {
-			return "set kubernetes." + list + " to a range that does not overlap any other, such as [" + free.String() + "]"
-		} else if list != "" {
-			return "set kubernetes." + list + " to a range that does not overlap any other"
-		}
-	}
-	return "use addresses that do not overlap"
-}
-
 func (v *validator) spans() []span {
 	var spans []span
 	add := func(path, what string, p netip.Prefix, exclusive bool) bool {
@@ -265,7 +225,7 @@ func (v *validator) spans() []span {
 	for i, s := range v.Spec.Static {
 		at := index("spec.static", i)
 		for j, a := range s.Addresses {
-			if add(fmt.Sprintf("%s.addresses[%d].address", at, j), "server "+s.Hostname+" subnet", a.Address.Masked(), false) {
+			if add(fmt.Sprintf("%s.addresses[%d].address", at, j), "server "+abbreviate(s.Hostname)+" subnet", a.Address.Masked(), false) {
 				spans[len(spans)-1].own = a.Address.Addr()
 			}
 		}

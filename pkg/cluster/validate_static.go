@@ -229,10 +229,10 @@ func (v *validator) neighbor(path string, n StaticNeighbor) {
 			v.errorf(path+"."+as.key, "for example 65000", "AS 0 is reserved (RFC 7607)")
 		}
 	}
+	if !v.whole(path + ".peerIPs") {
+		return
+	}
 	for i, a := range n.PeerIPs {
-		if !v.whole(path + ".peerIPs") {
-			break
-		}
 		p := index(path+".peerIPs", i)
 		if !isUnicast(a) {
 			v.errorf(p, "use the router's address", "%s is not a valid router address", a)

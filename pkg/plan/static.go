@@ -12,17 +12,22 @@ import (
 // StaticDevices are the devices that spec.static describes completely. Entries that
 // only correct what a platform says are left out.
 func StaticDevices(servers []cluster.StaticServer) []device.Device {
+	// Only the last entry for all servers that has tags, and the last that has neighbours, count.
+	var common cluster.StaticServer
+	for _, s := range servers {
+		if s.Match.All && len(s.Tags) > 0 {
+			common.Tags = s.Tags
+		}
+		if s.Match.All && len(s.BGPNeighbors) > 0 {
+			common.BGPNeighbors = s.BGPNeighbors
+		}
+	}
 	var out []device.Device
 	for _, own := range servers {
 		if own.Match.All {
 			continue
 		}
-		d := ApplyStatic(device.Device{}, own)
-		for _, s := range servers { // what is for all comes first, and needs the addresses
-			if s.Match.All {
-				d = ApplyStatic(d, s)
-			}
-		}
+		d := ApplyStatic(ApplyStatic(device.Device{}, own), common) // what is for all needs the addresses
 		if d = ApplyStatic(d, own); len(d.Missing()) == 0 {
 			out = append(out, d)
 		}

@@ -38,7 +38,7 @@ func TestApplyPins(t *testing.T) {
 		code, _, stderr = bootstrapRun(t, "apply", "-f", file, "--socket", agentAt(t, mux.ServeHTTP))
 		return code, stderr
 	}
-	if code, stderr := apply("v1.36.8"); code != cli.Data || !strings.Contains(stderr, "the lock file pins kubeadm v1.36.8, expected v1.37.0 (run `userdata lock` and review the changes)") {
+	if code, stderr := apply("v1.36.8"); code != cli.Data || !strings.Contains(stderr, "the lock file pins kubeadm v1.36.8, expected v1.37.0; 2 more artifacts are out of date (run `userdata lock` and review the changes)") {
 		t.Errorf("a lock file of another version: code %d, %s", code, stderr)
 	}
 	if code, stderr := apply("v1.37.0"); code != 0 {

@@ -215,7 +215,7 @@ func TestLock(t *testing.T) {
 	}
 	b.write("cluster.yaml", strings.ReplaceAll(strings.ReplaceAll(lockedSpec, "@MIRROR@", b.server.URL), "v1.36.3", "v1.36.4"))
 	code, _, stderr = b.userdata("check")
-	if code != cli.Data || !strings.Contains(stderr, "cluster.yaml:13:25: spec.kubernetes.version: the lock file pins kubeadm v1.36.3, expected v1.36.4 (run `userdata lock` and review the changes)\n") {
+	if code != cli.Data || !strings.Contains(stderr, "cluster.yaml:13:25: spec.kubernetes.version: the lock file pins kubeadm v1.36.3, expected v1.36.4; 2 more artifacts are out of date (run `userdata lock` and review the changes)\n") {
 		t.Errorf("check: exit %d\n%s", code, stderr)
 	}
 }

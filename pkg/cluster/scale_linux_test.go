@@ -129,7 +129,9 @@ func repeated(size int, separator string, element func(i int) string) string {
 func (c collection) fill(f filling, size int) string {
 	element, brackets := func(i int) string { return f.element(c.t.Elem(), c.key, i) }, "[]"
 	if c.t.Kind() == reflect.Map {
-		element, brackets = func(i int) string { return sampleOf(reflect.TypeFor[string](), "", i) + ": " + f.element(c.t.Elem(), c.key, i) }, "{}"
+		element, brackets = func(i int) string {
+			return sampleOf(reflect.TypeFor[string](), "", i) + ": " + f.element(c.t.Elem(), c.key, i)
+		}, "{}"
 	}
 	text := repeated(size, ", ", element)
 	if values := strings.Count(text, ", ") + strings.Count(text, ": ") + strings.Count(text, "{") + strings.Count(text, "["); values > maxValues-1000 {

@@ -25,6 +25,7 @@ var rules = table([]group{
 		`spec.kubernetes.endpoint.address spec.kubernetes.endpoint.external spec.kubernetes.podSubnets spec.kubernetes.serviceSubnets spec.kubernetes.dnsDomain`},
 	{NewCluster, "stored in the cluster by kubeadm and read by joining servers; edit the kubelet-config or kube-proxy ConfigMap in kube-system",
 		`spec.kubernetes.kubelet spec.kubernetes.kubeProxy`},
+	{NewCluster, "a node keeps the pod range that it was allocated when it joined", `spec.kubernetes.nodePrefixLength.*`},
 	{NewCluster, "used only by kubeadm init", `spec.kubernetes.skipPhases`},
 	{NewCluster, "pods would lose connectivity: their addresses and routes belong to the current pod network", `spec.network.podNetwork`},
 	{NewCluster, "stored in the cluster by kubeadm and read by joining control planes; see docs/kubeadm.md to change it manually",

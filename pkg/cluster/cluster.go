@@ -213,11 +213,12 @@ type Kubernetes struct {
 	// is in network.elasticIPs, or {address: host:port, external: true} for an externally managed
 	// address, such as a load balancer. Optional with a single control plane.
 	Endpoint Endpoint `yaml:"endpoint,omitempty"`
-	// PodSubnets are the pod CIDRs, at most one per address family. Each node is allocated a /24
+	// PodSubnets are the pod CIDRs, at most one per address family. By default, each node is allocated a /24
 	// from an IPv4 range. From an IPv6 range of size /48 to /56, each node is allocated a /64. For
 	// other IPv6 ranges, the node prefix is 16 bits longer than the range: fd01::/64 provides a
 	// /80 for each of 65,536 nodes.
-	PodSubnets []netip.Prefix `yaml:"podSubnets,omitempty"`
+	PodSubnets       []netip.Prefix   `yaml:"podSubnets,omitempty"`
+	NodePrefixLength NodePrefixLength `yaml:"nodePrefixLength,omitempty"`
 	// ServiceSubnets are the Service CIDRs, at most one per address family, in the same order as
 	// podSubnets. muster listens on each server's private address in the family of the first
 	// CIDR. In a dual-stack cluster, each node has an address in both families.
@@ -254,11 +255,11 @@ type Kubernetes struct {
 	FeatureGates map[string]bool `yaml:"featureGates,omitempty" example:"{ContainerCheckpoint: false}"`
 	Audit        Audit           `yaml:"audit,omitempty"`
 	OIDC         OIDC            `yaml:"oidc,omitempty"`
-	// Kubelet holds settings to merge into the KubeletConfiguration. They are not validated, and
-	// `userdata check` warns about each key except `serverTLSBootstrap`. If that is true, muster
-	// approves the kubelets' serving certificates.
+	// Kubelet holds settings to merge into the KubeletConfiguration. Only common mistakes are
+	// detected (see docs/checks.md), and `userdata check` warns about each key except
+	// `serverTLSBootstrap`. If that is true, muster approves the kubelets' serving certificates.
 	Kubelet map[string]any `yaml:"kubelet,omitempty"`
-	// KubeProxy holds settings to merge into the KubeProxyConfiguration. They are not validated,
+	// KubeProxy holds settings to merge into the KubeProxyConfiguration. Only common mistakes are detected,
 	// and `userdata check` warns about each key.
 	KubeProxy map[string]any `yaml:"kubeProxy,omitempty"`
 	// IgnorePreflightErrors lists the preflight checks whose errors kubeadm init and kubeadm join

@@ -72,6 +72,7 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		v.addons(beside.Read)
 		v.outbound(beside.Read)
 		v.hasImages(beside.Lock)
+		v.consistency()
 		if !beside.Formed { // its kubelets have the flag, or not, whatever the file says
 			v.cloud()
 		}

@@ -45,12 +45,15 @@ const (
 	narrowest = 120
 )
 
-// NodeMask is the length of every node's share of a pod range. Of IPv6 it is a /64
+// NodeMask is the length of every node's share of a pod range: NodePrefixLength, if set.
+// The default for IPv6 is a /64
 // where the range has room for 256 to 65,536 of them, else as narrow as to give room
 // for 65,536 nodes: guides hand fd01::/64 to a cluster, and with a /64 for each
 // node the second one gets no share.
 func (k Kubernetes) NodeMask(p netip.Prefix) int {
 	switch {
+	case k.NodePrefixLength.For(p) != 0:
+		return k.NodePrefixLength.For(p)
 	case p.Addr().Is4():
 		return nodeMask4
 	case p.Bits() >= nodeMask6-nodeBits && p.Bits() <= nodeMask6-8:

@@ -96,7 +96,12 @@ func MarshalSpec(c Cluster) ([]byte, error) { return marshalFor(releases, c) }
 // MarshalServer writes the copy of the cluster file that lies on a server, so that the server
 // can go back to an agent of the release 6396cf5 or later; ParseServer reads it back.
 func MarshalServer(c Cluster) ([]byte, error) {
-	return marshalFor(releases[1:], c) // 6396cf5 does not remove #+ from this file
+	readers := slices.Clone(releases[1:]) // 6396cf5 does not remove #+ from this file
+	for i := range readers {
+		// An agent that ignored this key would create a cluster with the wrong node ranges, so it must refuse the file.
+		readers[i].keys += nodePrefixKey + "\n"
+	}
+	return marshalFor(readers, c)
 }
 
 func marshalFor(readers []agentRelease, c Cluster) ([]byte, error) {

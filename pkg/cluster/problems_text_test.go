@@ -157,7 +157,7 @@ func TestProblemsOfText(t *testing.T) {
 		}},
 		{"keys of kubernetes in other places", strings.Replace(good, "  network:", "    cloud-provider: external\n    addons: []\n  cloudProvider: external\n  network:", 1), []string{
 			"18:5: spec.kubernetes.cloud-provider: unknown key (set kubernetes.cloudProvider: external)",
-			"19:5: spec.kubernetes.addons: unknown key (move it to spec.addons; valid keys: version, endpoint, podSubnets, serviceSubnets, dnsDomain, encryptSecrets, cloudProvider, cloudController, nodes, certSANs, imageRepository, apiServer, controllerManager, scheduler, etcd, featureGates, audit, oidc, kubelet, kubeProxy, ignorePreflightErrors, skipPhases)",
+			"19:5: spec.kubernetes.addons: unknown key (move it to spec.addons; valid keys: version, endpoint, podSubnets, nodePrefixLength, serviceSubnets, dnsDomain, encryptSecrets, cloudProvider, cloudController, nodes, certSANs, imageRepository, apiServer, controllerManager, scheduler, etcd, featureGates, audit, oidc, kubelet, kubeProxy, ignorePreflightErrors, skipPhases)",
 			"20:3: spec.cloudProvider: unknown key (move it to spec.kubernetes.cloudProvider; valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, host, ssh, proxy, trust, registries, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"metadata as of an object of Kubernetes", strings.Replace(good, "name: k8s-bgp}", "name: k8s-bgp, namespace: infra}", 1), []string{

@@ -118,7 +118,11 @@ func (v *validator) s3(at string, s S3) {
 		v.s3Endpoint(at, s, u)
 	}
 	if strings.Contains(s.Endpoint, ".amazonaws.com") && s.Region == "" {
-		v.missing(at+".region", "AWS requires the bucket's region, such as eu-central-1")
+		hint := "AWS requires the bucket's region, such as eu-central-1"
+		if _, region := s3ProviderOf(s.Endpoint); region != "" {
+			hint = "set " + at + ".region: " + region
+		}
+		v.missing(at+".region", hint)
 	}
 	if s.Bucket == "" {
 		v.errorf(at, "set bucket, and omit the bucket name from the endpoint", "no bucket is specified")

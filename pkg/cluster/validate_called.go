@@ -3,12 +3,74 @@ package cluster
 import (
 	"fmt"
 	"net/netip"
-	"net/url"
+	"slices"
+	"sync"
 )
 
-// called are the addresses that servers call, beyond those of spans: pods and Services may
-// not hide them. A cluster that has formed lives with its ranges, so that its servers'
-// files are not judged by this.
+// calledHost is a host that servers connect to, and that the file gives by its IP address.
+type calledHost struct {
+	path, what string
+	addr       netip.Addr
+}
+
+// Kinds of called hosts that have rules of their own.
+const (
+	hostMirror   = "mirror"
+	hostRegistry = "registry"
+	hostS3       = "S3 endpoint"
+	hostIssuer   = "OIDC issuer"
+)
+
+func (s Spec) calledHosts() []calledHost {
+	var out []calledHost
+	add := func(path, what, address string) {
+		if a, err := netip.ParseAddr(hostOf(address)); err == nil {
+			out = append(out, calledHost{path, what, a.Unmap().WithZone("")})
+		}
+	}
+	add("spec.metadata.url", "metadata service", s.MetadataSource.URL)
+	add("spec.report.webhook", "webhook", s.Report.Webhook)
+	add("spec.proxy.http", "proxy", s.Proxy.HTTP)
+	add("spec.proxy.https", "proxy", s.Proxy.HTTPS)
+	add("spec.upkeep.snapshots.s3.endpoint", hostS3, s.Upkeep.Snapshots.S3.Endpoint)
+	add("spec.kubernetes.oidc.issuer", hostIssuer, s.Kubernetes.OIDC.Issuer)
+	add("spec.kubernetes.imageRepository", "image repository", "//"+s.Kubernetes.ImageRepository)
+	add("spec.network.bgp.kubeVIP.image", "image repository", "//"+s.Network.BGP.KubeVIP.Image)
+	for i, a := range s.Kubernetes.APIServer.ExtraArgs {
+		if a.Name == "oidc-issuer-url" {
+			add(index("spec.kubernetes.apiServer.extraArgs", i)+".value", hostIssuer, a.Value)
+		}
+	}
+	for i, d := range s.Discovery {
+		add(index("spec.discovery", i)+".packetAPI.url", "API", d.PacketAPI.URL)
+	}
+	for i, u := range s.Agent.URLs {
+		add(index("spec.agent.urls", i), hostMirror, u)
+	}
+	for i, u := range s.Artifacts.Mirrors {
+		add(index("spec.artifacts.mirrors", i), hostMirror, u)
+	}
+	for i, image := range s.Artifacts.Images {
+		for j, u := range image.URLs {
+			add(fmt.Sprintf("spec.artifacts.images[%d].urls[%d]", i, j), hostMirror, u)
+		}
+	}
+	for i, a := range s.Addons {
+		add(index("spec.addons", i)+".url", "add-on host", a.URL)
+	}
+	for i, r := range s.Registries {
+		at := index("spec.registries", i)
+		add(at+".name", hostRegistry, "//"+r.Name)
+		for j, u := range r.Mirrors {
+			add(index(at+".mirrors", j), hostRegistry, u)
+		}
+	}
+	return out
+}
+
+// called returns the addresses that must not be in the pod or Service range, in addition to those
+// of spans. A cluster that has formed cannot change its ranges, so it only gets the warning of
+// calledInRanges.
 func (v *validator) called() []span {
 	if _, onServer := v.values["secret"]; onServer || v.formed {
 		return nil
@@ -19,55 +81,66 @@ func (v *validator) called() []span {
 			out = append(out, span{path: path, what: what, prefix: single(a), elsewhere: true})
 		}
 	}
-	host := func(path, what, address string) {
-		if u, err := url.Parse(address); err == nil {
-			a, _ := netip.ParseAddr(u.Hostname()) // a name is none
-			add(path, what, a)
+	for _, h := range v.Spec.calledHosts() {
+		if h.what != hostRegistry { // may be a Service of this cluster
+			add(h.path, h.what, h.addr)
 		}
 	}
-	s := v.Spec
-	host("spec.metadata.url", "metadata service", s.MetadataSource.URL)
-	host("spec.report.webhook", "webhook", s.Report.Webhook)
-	for i, d := range s.Discovery {
-		host(index("spec.discovery", i)+".packetAPI.url", "API", d.PacketAPI.URL)
-	}
-	for i, u := range s.Agent.URLs {
-		host(index("spec.agent.urls", i), "mirror", u)
-	}
-	for i, u := range s.Artifacts.Mirrors {
-		host(index("spec.artifacts.mirrors", i), "mirror", u)
-	}
-	for i, image := range s.Artifacts.Images {
-		for j, u := range image.URLs {
-			host(fmt.Sprintf("spec.artifacts.images[%d].urls[%d]", i, j), "mirror", u)
-		}
-	}
-	for i, a := range s.Addons {
-		host(index("spec.addons", i)+".url", "add-on host", a.URL)
-	}
-	for i, server := range s.Static {
+	for i, server := range v.Spec.Static {
 		at := index("spec.static", i)
-		own := func(a netip.Addr) bool { // said with the subnet
-			for _, b := range server.Addresses {
-				if b.Address.IsValid() && b.Address.Masked().Contains(a) {
-					return true
-				}
-			}
-			return false
-		}
-		if a, _ := netip.ParseAddr(server.Match.Address); !own(a) {
-			add(at+".match.address", "server", a)
-		}
+		own := map[netip.Addr]bool{} // reported with their subnets
 		for j, a := range server.Addresses {
-			if !own(a.Gateway) {
+			own[a.Address.Addr()] = true
+			if !a.Address.Contains(a.Gateway) {
 				add(fmt.Sprintf("%s.addresses[%d].gateway", at, j), "gateway", a.Gateway)
 			}
 		}
+		if a, _ := netip.ParseAddr(server.Match.Address); !own[a] {
+			add(at+".match.address", "server", a)
+		}
 		for j, n := range server.BGPNeighbors {
-			if !own(n.CustomerIP) {
+			if !own[n.CustomerIP] {
 				add(fmt.Sprintf("%s.bgpNeighbors[%d].customerIP", at, j), "server", n.CustomerIP)
 			}
 		}
 	}
 	return out
+}
+
+// calledInRanges warns about the hosts in the pod or Service range that called leaves out.
+func (v *validator) calledInRanges(hosts []calledHost) {
+	k := v.Spec.Kubernetes
+	for what, ranges := range map[string][]netip.Prefix{podRange: k.PodSubnets, serviceRange: k.ServiceSubnets} {
+		for _, p := range ranges {
+			hint := sync.OnceValue(func() string { return v.rangeHint(what, p, hosts) })
+			for _, h := range hosts {
+				if p.Contains(h.addr) {
+					v.warnf(h.path, hint(), "%s %s is in the %s %s; unless it runs in this cluster, servers cannot reach it reliably", h.what, h.addr, what, p)
+				}
+			}
+		}
+	}
+}
+
+// rangeHint suggests a replacement for the pod or Service range p that contains none of the hosts.
+func (v *validator) rangeHint(what string, p netip.Prefix, hosts []calledHost) string {
+	spans, k := v.spans(), v.Spec.Kubernetes
+	for _, h := range hosts {
+		spans = append(spans, span{what: h.what, prefix: single(h.addr)})
+	}
+	free, ok := freeRange(what, v.Spec.Servers.Expect, spans)
+	if !ok || v.formed || !slices.Equal(k.Families(), []int{4}) {
+		return "use an address outside " + p.String()
+	}
+	return fmt.Sprintf("set spec.kubernetes.%s: [%s]", map[string]string{podRange: "podSubnets", serviceRange: "serviceSubnets"}[what], free)
+}
+
+// calledServer warns about a host that is one of the cluster's own servers.
+func (v *validator) calledServer(h calledHost, known knownServers) {
+	switch server := known.byAddress[h.addr]; {
+	case h.addr.IsLoopback() && (h.what == hostS3 || h.what == hostIssuer):
+		v.warnf(h.path, "use the "+h.what+"'s address on the network", "%s is a loopback address, so each control plane connects to itself", h.addr)
+	case h.what == hostMirror && server != nil && !h.addr.IsLoopback() && !v.formed:
+		v.warnf(h.path, "remove it, or use the address of the machine that runs `userdata serve`", "%s is the address of server %s, which serves no files while it is being installed", h.addr, server.name())
+	}
 }

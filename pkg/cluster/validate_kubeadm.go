@@ -248,7 +248,7 @@ func (v *validator) oidc() {
 	if u, err := url.Parse(o.Issuer); o.Issuer == "" {
 		v.missing(at+".issuer", "for example issuer: https://login.example.net")
 	} else if err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		v.errorf(at+".issuer", "for example https://login.example.net", "%q must be an https URL with no credentials, query or fragment", abbreviate(o.Issuer))
+		v.errorf(at+".issuer", issuerHint(o.Issuer), "%q must be an https URL with no credentials, query or fragment", abbreviate(o.Issuer))
 	}
 	if o.ClientID == "" {
 		v.missing(at+".clientID", "for example clientID: kubernetes")

@@ -36,8 +36,10 @@ func (v *validator) kubernetes() {
 	if pods, services := familiesOf(k.PodSubnets), familiesOf(k.ServiceSubnets); pods != "" && services != "" && pods != services {
 		v.errorf(at+".serviceSubnets", "both lists must have the same address families in the same order", "address families do not match: serviceSubnets has %s, but podSubnets has %s", services, pods)
 	}
-	for i, p := range k.PodSubnets {
-		v.podCapacity(index(at+".podSubnets", i), p)
+	if v.nodePrefixLength() {
+		for i, p := range k.PodSubnets {
+			v.podCapacity(index(at+".podSubnets", i), p)
+		}
 	}
 	for i, p := range k.ServiceSubnets {
 		v.serviceSize(index(at+".serviceSubnets", i), p)
@@ -107,15 +109,17 @@ func (v *validator) podCapacity(path string, p netip.Prefix) {
 	}
 	share := v.Spec.Kubernetes.NodeMask(p)
 	n := v.Spec.Servers.Expect
-	room := 0
-	if d := share - p.Bits(); d >= 0 {
-		room = 1 << min(d, 20)
-	}
+	room := nodeCapacity(p, share)
 	need := share
 	for need > 0 && 1<<(share-need) < n {
 		need--
 	}
-	switch {
+	at, explicit := nodePrefixPath(familyOf(p.Addr())), v.Spec.Kubernetes.NodePrefixLength.For(p) != 0
+	switch limits, longer := nodePrefixLimits[familyOf(p.Addr())], p.Bits()+share-need; {
+	case explicit && p.Bits() < share-nodeBits && p.Bits()+nodeBits >= limits[0]:
+		v.errorf(at, fmt.Sprintf("use %d, or a smaller range in podSubnets", p.Bits()+nodeBits), "/%d divides %s into more than the 65,536 node subnets that kube-controller-manager supports", share, p)
+	case explicit && room < n && longer <= limits[1] && v.fine("spec.servers.expect"):
+		v.errorf(at, fmt.Sprintf("use %d, or a larger range in podSubnets", longer), "with a /%d for each node, %s has room for %s, but %s expected", share, p, count(room, "node"), are(n, "server"))
 	case p.Bits() < share-nodeBits:
 		v.errorf(path, fmt.Sprintf("use a /%d to /%d", share-nodeBits, share), "%s is too large: kube-controller-manager supports at most 65,536 node subnets of size /%d", p, share)
 	case room < n && v.fine("spec.servers.expect"):

@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"gopkg.in/yaml.v3"
@@ -73,6 +74,10 @@ func (g Generation) calicoNode(k cluster.Kubernetes) map[string]string {
 		}
 		env[address], env[address+"_AUTODETECTION_METHOD"] = "autodetect", "kubernetes-internal-ip"
 		env[pool+"CIDR"], env[pool+"VXLAN"], env[pool+"NAT_OUTGOING"] = p.String(), "Always", "true"
+		if length := k.NodePrefixLength.For(p); length != 0 {
+			// Calico allocates its own blocks, of at most 2^12 addresses, and ignores the node's podCIDR.
+			env[pool+"BLOCK_SIZE"] = strconv.Itoa(max(length, p.Addr().BitLen()-12))
+		}
 	}
 	if g.nftables(k) {
 		env["FELIX_NFTABLESMODE"] = "Enabled"

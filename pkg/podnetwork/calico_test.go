@@ -35,3 +35,11 @@ func TestCalico(t *testing.T) {
 		}
 	}
 }
+
+func TestCalicoBlockSize(t *testing.T) {
+	spec := parsed(t, "    podSubnets: [10.8.0.0/14, \"fd01::/48\"]\n    serviceSubnets: [10.96.0.0/16, \"fd98::/108\"]\n    nodePrefixLength: {ipv4: 23, ipv6: 64}", "podNetwork: calico")
+	env := Latest.calicoNode(spec.Kubernetes)
+	if v4, v6 := env["CALICO_IPV4POOL_BLOCK_SIZE"], env["CALICO_IPV6POOL_BLOCK_SIZE"]; v4 != "23" || v6 != "116" {
+		t.Errorf("got block sizes %q and %q, want 23 and Calico's limit of 116", v4, v6)
+	}
+}

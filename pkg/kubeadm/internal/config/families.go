@@ -15,14 +15,16 @@ func nodeIPs(n plan.Node) string {
 	return n.Private.String()
 }
 
-// nodeMasks sets the size of each node's IPv6 pod range for the controller manager, and for
+// nodeMasks sets the size of each node's pod ranges for the controller manager, and for
 // kubeadm, which checks that the cluster range is large enough. The value is cluster-wide, so it
 // belongs in the ClusterConfiguration.
-func nodeMasks(k cluster.Kubernetes) []Arg {
+func nodeMasks(k cluster.Kubernetes) (args []Arg) {
 	for _, p := range k.PodSubnets {
-		if p.Addr().Is6() {
-			return []Arg{{Name: "node-cidr-mask-size-ipv6", Value: strconv.Itoa(k.NodeMask(p))}}
+		if length := strconv.Itoa(k.NodeMask(p)); p.Addr().Is6() {
+			args = append(args, Arg{"node-cidr-mask-size-ipv6", length})
+		} else if k.NodePrefixLength.IPv4 != 0 {
+			args = append(args, Arg{"node-cidr-mask-size-ipv4", length})
 		}
 	}
-	return nil
+	return args
 }

@@ -160,7 +160,8 @@ type summary struct {
 	Join          string   `json:"join,omitempty"`       // CA of the cluster that servers with this file join
 	formed        bool
 	agentFrom     string
-	idle          bool // no server runs ordinary pods
+	endpointHost  string // the server that the endpoint points to
+	idle          bool   // no server runs ordinary pods
 }
 
 // summarise renders the user-data with secrets of zeros, for its size.
@@ -188,6 +189,7 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 		idle:      c.Spec.Servers.Expect == c.Spec.Servers.ControlPlanes && c.Spec.Servers.Workloads != cluster.WorkloadsAll,
 		Announced: c.Spec.Network.BGP.HoldsControlPlanes(), PodNetwork: c.Spec.Network.PodNetwork, Join: c.Spec.Join.CA,
 	}
+	s.endpointHost = c.Spec.EndpointServer()
 	for arch := range c.Spec.Agent.SHA256 {
 		s.AgentPinned = append(s.AgentPinned, arch)
 	}
@@ -280,6 +282,8 @@ func (s summary) String() string {
 	switch {
 	case s.Endpoint == "":
 		line("endpoint", "the control plane's private address")
+	case s.endpointHost != "":
+		line("endpoint", "%s, on server %s only (no failover)", s.Endpoint, s.endpointHost)
 	case s.Announced:
 		line("endpoint", "%s, announced by the control planes", s.Endpoint)
 	default:

@@ -76,6 +76,17 @@ type forecast struct {
 	ElasticIPs    []elasticIPPlan `json:"elasticIPs"`
 	Pools         []poolPlan      `json:"pools"`  // for Services
 	Routes        string          `json:"routes"` // where the rest comes from, a sentence
+
+	// EndpointServer is the server that the endpoint points to, if it does not fail over.
+	EndpointServer string `json:"endpointServer,omitempty"`
+	// NodeRanges are the pod ranges for which the file sets nodePrefixLength.
+	NodeRanges []nodeRangePlan `json:"nodeRanges,omitempty"`
+}
+
+type nodeRangePlan struct {
+	Pods         string `json:"pods"`
+	PrefixLength int    `json:"prefixLength"`
+	Nodes        int    `json:"nodes"` // that the pod range has room for
 }
 
 // memberPlan is a server that the cluster file describes.
@@ -145,6 +156,12 @@ func foretell(c cluster.Cluster) (forecast, error) {
 		Members: []memberPlan{}, Absent: []absentPlan{}, ElasticIPs: []elasticIPPlan{}, Pools: []poolPlan{}, Eligible: strings.TrimPrefix(plan.WhoIsEligible(c.Spec.Servers.Eligible), "spec.servers.eligible selects "),
 		Routes: "to each router in the metadata (peer_ips), via the private gateway, from the private address",
 	}
+	f.EndpointServer = c.Spec.EndpointServer()
+	for _, p := range c.Spec.Kubernetes.PodSubnets {
+		if length := c.Spec.Kubernetes.NodePrefixLength.For(p); length != 0 {
+			f.NodeRanges = append(f.NodeRanges, nodeRangePlan{p.String(), length, 1 << (length - p.Bits())})
+		}
+	}
 	if c.Spec.Platform == cluster.PlatformStatic {
 		f.Routes = "to each router in bgpNeighbors that is not on-link, via the private gateway, from the private address"
 		if err := f.foretellMembers(c.Spec); err != nil {
@@ -197,7 +214,9 @@ func (f *forecast) foretellMembers(spec cluster.Spec) error {
 		case may[i]:
 			m.Role = either
 		}
-		m.Private = privateOf(d)
+		if a, ok := d.Private(spec.Kubernetes.Families()[0]); ok {
+			m.Private = a.Prefix.Addr().String()
+		}
 		for _, r := range plan.ToRRoutes(d) {
 			m.Routes = append(m.Routes, routePlan{r.Dst.Addr().String(), r.Via.String(), r.Src.String()})
 		}
@@ -229,16 +248,6 @@ func (m *memberPlan) addSessions(spec cluster.Spec, d device.Device) {
 	}
 }
 
-// privateOf is where a server listens.
-func privateOf(d device.Device) string {
-	for _, family := range []int{4, 6} {
-		if a, ok := d.Private(family); ok {
-			return a.Prefix.Addr().String()
-		}
-	}
-	return ""
-}
-
 // foretellAbsence says what becomes of the cluster for every number of servers that
 // never boot.
 func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
@@ -249,12 +258,15 @@ func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
 	case len(spec.Servers.Eligible.List) > 0:
 		eligible = len(spec.Servers.Eligible.List)
 	}
-	found := discoverers(spec.Discovery)
+	found := discoverers(spec.Discovery, f.Members)
 	for _, a := range election.Absences(e, f.Servers, f.ControlPlanes, eligible) {
 		p := absentPlan{Absent: a.Absent, Forms: a.Forms, ByMajority: a.ByMajority}
 		p.Comes, p.Do = f.comesTo(a)
 		if a.Forms != election.Never && found > 0 && a.Absent >= found {
 			p.Note = fmt.Sprintf("requires at least one of the %d servers in spec.discovery to be up, for peer discovery", found)
+			if found == 1 {
+				p.Note = "requires the only server in spec.discovery to be up, for peer discovery"
+			}
 		}
 		if a.Forms == election.Depends && e.N < f.Servers {
 			p.Note = fmt.Sprintf("if %d of the %d electors are up", e.Q, e.N)
@@ -265,13 +277,20 @@ func (f *forecast) foretellAbsence(e election.Config, spec cluster.Spec) {
 
 // discoverers is how many servers others find each other by, 0 where they do not
 // depend on a few.
-func discoverers(ways []cluster.Discovery) int {
-	n := 0
+func discoverers(ways []cluster.Discovery, members []memberPlan) int {
+	n, listens := 0, map[string]bool{}
+	for _, m := range members {
+		listens[m.Private] = true
+	}
 	for _, d := range ways {
 		if d.Subnet != "" || d.DNS != "" || d.Multicast || d.PacketAPI != (cluster.PacketAPI{}) {
 			return 0
 		}
-		n += len(d.Static)
+		for _, a := range d.Static {
+			if len(members) == 0 || listens[a.String()] {
+				n++
+			}
+		}
 	}
 	return n
 }

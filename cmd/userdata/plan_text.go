@@ -78,7 +78,9 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 	if left > 0 {
 		fmt.Fprintf(b, "(%d similar rows omitted; use -o json to see all)\n", left)
 	}
-	if k := f.ControlPlanes; k > 1 {
+	if k := f.ControlPlanes; k > 1 && f.EndpointServer != "" {
+		fmt.Fprintf(b, "There is no failover: the endpoint points to %s, so the API is unreachable while that server is down.\n", f.EndpointServer)
+	} else if k > 1 {
 		fmt.Fprintf(b, "Once the cluster has formed, %s of %d may fail.\n", count((k-1)/2, "control plane"), k)
 	}
 }
@@ -128,6 +130,9 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 		b.WriteString("endpoint: the control plane's private address\n")
 	default:
 		fmt.Fprintf(b, "endpoint: %s\n", f.Endpoint)
+	}
+	for _, r := range f.NodeRanges {
+		fmt.Fprintf(b, "%s: for pods, a /%d for each of up to %s\n", r.Pods, r.PrefixLength, count(r.Nodes, "node"))
 	}
 	for _, ip := range f.ElasticIPs {
 		announces := map[string]string{

@@ -26,6 +26,7 @@ linters:
         - fmt.Fprintln
         - (io.Closer).Close # of what was only read; writers check (*os.File).Sync first
         - (*os.File).Close
+        - (io/fs.File).Close
         - (*os.Root).Close
         - (*debug/elf.File).Close
         - (net.Conn).Close

@@ -43,7 +43,7 @@ func TestWarningsAreWrittenOnceAnHour(t *testing.T) {
 		for i := range n {
 			name := fmt.Sprint("s", i)
 			m.put(services.Service{
-				Namespace: "web", Name: name, UID: name, Annotations: map[string]string{"muster.dev/adress": "10.0.0.99"},
+				Namespace: "web", Name: name, UID: name, Annotations: map[string]string{"muster.dev/addrexs": "10.0.0.99"},
 				Addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, byte(i)})},
 			})
 		}

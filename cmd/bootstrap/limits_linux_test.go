@@ -65,7 +65,7 @@ spec:
 	add(65, "<stdin> exceeds the size limit", "apply --socket none -f -", "rotate accept --socket none --config server.yaml")
 	add(65, "zero exceeds the size limit of 2 MiB", "apply --socket none -f addon.yaml")
 	add(65, "locked.lock.yaml exceeds the size limit of 1 MiB", "apply --socket none -f locked.yaml")
-	add(65, "does not start with an age header", "restore --socket none --from /dev/stdin", "recover --socket none --from zero")
+	add(77, "does not start with an age header", "restore --socket none --from /dev/stdin", "recover --socket none --from zero")
 	add(65, "age header exceeds the size limit of 1 MiB", "restore --socket none --from header.age")
 	add(65, "200000 values", metadata+"packet --file dense", metadata+"nocloud --file dense", metadata+"nocloud --file aliases",
 		"apply --socket none -f dense", "bake --root none --lock dense", "net plan --config server.yaml --device dense")

@@ -194,7 +194,9 @@ func act[Q any](name, summary, help string, words int, flags func(*flag.FlagSet)
 		read := flags(set)
 		return func(ctx context.Context, s cli.Streams, words []string) error {
 			act, err := read(strings.Join(words, ""))
-			if err != nil {
+			if cli.CodeOf(err) == cli.Permission {
+				return err
+			} else if err != nil {
 				return cli.Wrong(err)
 			}
 			return runAct(ctx, s.Out, r.socket, name, r.yes, act)

@@ -49,8 +49,10 @@ type approveAct struct {
 var approveCommand = act("approve", "admit a server that is waiting for approval", approveHelp, 1, func(set *flag.FlagSet) func(string) (approveAct, error) {
 	ca := set.String("ca", "", "trust the cluster whose CA has this `hash`")
 	return func(hw string) (approveAct, error) {
-		hw = hardwareID(hw)
+		hw, err := hardwareID(hw)
 		switch {
+		case err != nil:
+			return approveAct{}, err
 		case (hw == "") == (*ca == ""):
 			return approveAct{}, errors.New("specify exactly one of a fingerprint, a hardware ID or --ca")
 		case member.IsFingerprint(lower(hw)):

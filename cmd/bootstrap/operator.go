@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
+	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/election"
 )
 
@@ -74,7 +75,11 @@ var supersedeCommand = act("supersede", "replace a lost server that was elected 
 		if *epoch < 0 || *dead == "" {
 			return supersedeAct{}, errors.New("--epoch and --confirm-dead are required (bootstrap status shows their values)")
 		}
-		return supersedeAct{Epoch: uint64(*epoch), Dead: hardwareID(*dead), Lose: strings.Join(slices.Sorted(slices.Values(nodeNames(*lose))), ",")}, nil
+		hw, err := hardwareID(*dead)
+		if err != nil {
+			return supersedeAct{}, cli.Exit(cli.Permission, err) // as when the agent refuses a wrong ID
+		}
+		return supersedeAct{Epoch: uint64(*epoch), Dead: hw, Lose: strings.Join(slices.Sorted(slices.Values(nodeNames(*lose))), ",")}, nil
 	}
 })
 

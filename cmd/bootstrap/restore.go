@@ -62,7 +62,7 @@ Examples:
 
 const restoreCodes = `
 Exit codes: 0 success, 1 the restore is approved but has not finished, 64 usage error, 65 a file
-is too large or is not a snapshot, 69 the agent is not responding, 77 refused or not root.
+is too large, 69 the agent is not responding, 77 refused or not root.
 `
 
 // restoreReply is the agent's answer to an order, and what -o json prints.
@@ -141,9 +141,12 @@ func (o *restoreOptions) run(ctx context.Context, s cli.Streams, _ []string) (er
 	}
 	if _, err := os.Stat(o.From); err == nil && o.From != agent.FromSurvivor || strings.Contains(o.From, "/") {
 		staged, remove, err := machine.StageSnapshot(o.From)
-		if errors.Is(err, bootstrap.ErrInvalid) || errors.Is(err, input.ErrTooLarge) {
-			return fmt.Errorf("--from: %w", err)
-		} else if err != nil {
+		switch {
+		case errors.Is(err, input.ErrTooLarge):
+			return cli.Exit(cli.Data, fmt.Errorf("--from: %w", err))
+		case errors.Is(err, bootstrap.ErrInvalid): // scripts get the same reply as when the agent refuses the file
+			return restoreReply{actReply: actReply{Version: actVersion}, Refusal: oneLine(err.Error())}.write(s)
+		case err != nil:
 			return cli.Wrong(fmt.Errorf("--from: %w", err))
 		}
 		defer remove() //nolint:errcheck // it is encrypted

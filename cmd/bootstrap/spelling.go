@@ -1,19 +1,24 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"unicode"
 
+	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/name"
 )
 
-// hardwareID returns a hardware ID in lower case, and without the hyphens of a UUID. It returns
-// other text unchanged.
-func hardwareID(text string) string {
-	if id := strings.ReplaceAll(lower(text), "-", ""); name.CheckHardware(id) == nil {
-		return id
+// hardwareID returns a hardware ID in lower case, and other text unchanged. It refuses a DMI UUID,
+// because the ID is a hash whose source depends on the cluster file.
+func hardwareID(text string) (string, error) {
+	if id, err := device.HW(device.SourceAuto, device.Hardware{UUID: text}, ""); err == nil {
+		return "", fmt.Errorf("%s is a UUID, not a hardware ID: use %s; this is the hardware ID for that DMI UUID, unless spec.identity.source is mac or metadata (see the hw field of bootstrap status -o json)", lower(text), id)
 	}
-	return text
+	if name.CheckHardware(lower(text)) == nil {
+		return lower(text), nil
+	}
+	return text, nil
 }
 
 // nodeNames splits a list of node names, which are always in lower case.

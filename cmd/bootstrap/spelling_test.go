@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/ipc"
 )
 
@@ -45,17 +46,47 @@ func TestSpellingsSendTheSameRequest(t *testing.T) {
 		return out.String()
 	}
 	for typed, canonical := range map[string]string{
-		"remove CP3":  "remove cp3",
-		"replace Cp2": "replace cp2",
-		"approve 4C4C4544-0051-3610-804C-B4C04F4A3132":                                   "approve " + hw,
-		"approve --ca " + strings.ToUpper(hw+hw):                                         "approve --ca sha256:" + hw + hw,
-		"rotate Agent-CA":                                                                "rotate agent-ca",
-		"leave --drain-timeout 1d -o JSON":                                               "leave --drain-timeout 24h -o json",
+		"remove CP3":                             "remove cp3",
+		"replace Cp2":                            "replace cp2",
+		"approve " + strings.ToUpper(hw):         "approve " + hw,
+		"approve --ca " + strings.ToUpper(hw+hw): "approve --ca sha256:" + hw + hw,
+		"rotate Agent-CA":                        "rotate agent-ca",
+		"leave --drain-timeout 1d -o JSON":       "leave --drain-timeout 24h -o json",
 		"supersede --epoch 0 --lose-cluster W2;w1 --confirm-dead " + strings.ToUpper(hw): "supersede --epoch 0 --lose-cluster w1,w2 --confirm-dead " + hw,
 		"restore --from Survivor --confirm-dead CP2;cp3 --key pasted":                    "restore --from survivor --confirm-dead cp2,cp3 --key key",
 	} {
 		if got, want := send(typed), send(canonical); got != want || !strings.Contains(want, "/v1/") {
 			t.Errorf("%s sent %s, expected %s", typed, got, want)
+		}
+	}
+}
+
+func TestUUIDIsNotAHardwareID(t *testing.T) {
+	const uuid = "4C4C4544-0051-3610-804C-B4C04F4A3132"
+	id, err := device.HW(device.SourceAuto, device.Hardware{UUID: uuid}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for command, want := range map[string]int{"approve": cli.Usage, "supersede --epoch 0 --confirm-dead": cli.Permission} {
+		var out, errs strings.Builder
+		code := program().Run(t.Context(), append(strings.Fields(command), uuid, "--socket", filepath.Join(t.TempDir(), "none")), cli.Streams{Out: &out, Err: &errs})
+		if code != want || !strings.Contains(errs.String(), "use "+id) {
+			t.Errorf("%s: exit code %d: %s", command, code, &errs)
+		}
+	}
+}
+
+func TestRestoreRefusesOtherFilesWithAReply(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("notes", []byte("not a snapshot\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"restore", "recover"} {
+		var out, errs strings.Builder
+		code := program().Run(t.Context(), []string{command, "--from", "notes", "-o", "json", "--socket", "none"}, cli.Streams{Out: &out, Err: &errs})
+		var reply restoreReply
+		if err := json.Unmarshal([]byte(out.String()), &reply); err != nil || code != cli.Permission || reply.Version != actVersion || !strings.Contains(reply.Refusal, "age header") {
+			t.Errorf("%s: exit code %d, reply %s: %s", command, code, &out, &errs)
 		}
 	}
 }

@@ -8,7 +8,7 @@ const (
 	// MaxIncluded leaves room for UTF-16, which shrinks when it is embedded in a cluster file.
 	MaxIncluded  = 2 << 20
 	MaxUserData  = 4 << 20
-	MaxState     = 4 << 20
+	maxState     = 4 << 20
 	MaxManifests = 16 << 20
 	MaxArchive   = 64 << 30
 )
@@ -17,7 +17,7 @@ const (
 // in the text, so a size limit alone does not bound time and memory.
 const (
 	MaxValues = 200_000
-	MaxDepth  = 100
+	maxDepth  = 100
 	// MaxKeys is per mapping: yaml.v3 compares every key with every other when it decodes one.
 	MaxKeys = 1000
 )

@@ -19,13 +19,13 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"the lock file":               FormatSize(MaxDocument),
 		"files that the cluster file": FormatSize(MaxIncluded),
 		"user-data":                   FormatSize(MaxUserData),
-		"state files":                 FormatSize(MaxState),
+		"state files":                 FormatSize(maxState),
 		"add-on manifests":            FormatSize(MaxManifests),
 		"an artifact":                 FormatSize(MaxArchive),
 		"a snapshot":                  FormatSize(MaxArchive),
 		"values in a YAML or JSON":    fmt.Sprintf("%d,000", MaxValues/1000),
 		"keys in one YAML mapping":    fmt.Sprintf("%d,000", MaxKeys/1000),
-		"levels of nesting":           MaxDepth,
+		"levels of nesting":           maxDepth,
 	} {
 		_, rest, _ := strings.Cut(string(page), "\n| "+row)
 		if _, cell, _ := strings.Cut(rest, " | "); !strings.HasPrefix(cell, fmt.Sprint(limit)) {

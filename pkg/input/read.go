@@ -35,7 +35,7 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 
 // ReadState reads a JSON file that the agent wrote.
 func ReadState(path string) ([]byte, error) {
-	data, err := ReadFile(path, MaxState)
+	data, err := ReadFile(path, maxState)
 	if err != nil {
 		return nil, err
 	}

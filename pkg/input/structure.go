@@ -41,8 +41,8 @@ func (s *treeSize) add(n *yaml.Node, depth int) error {
 	s.values++
 	s.bytes += len(n.Tag) + len(n.Value) + depth*strings.Count(n.Value, "\n") // every line is indented
 	switch {
-	case depth > MaxDepth:
-		return fmt.Errorf("line %d: the nesting %w of %d levels; check for an alias that refers to itself", line, ErrTooLarge, MaxDepth)
+	case depth > maxDepth:
+		return fmt.Errorf("line %d: the nesting %w of %d levels; check for an alias that refers to itself", line, ErrTooLarge, maxDepth)
 	case s.values > MaxValues || s.bytes > MaxUserData:
 		return fmt.Errorf("line %d: with its aliases expanded, the document %w of %d values or %s", line, ErrTooLarge, MaxValues, FormatSize(MaxUserData))
 	case n.Kind == yaml.MappingNode && len(n.Content) > 2*MaxKeys:

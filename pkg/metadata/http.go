@@ -15,12 +15,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/input"
 	"github.com/mustermetal/muster/pkg/shape"
 )
 
 const (
-	attemptTimeout = 5 * time.Second // of one request with its answer; services answer in milliseconds
-	maxDocument    = 1 << 20         // real documents have 2 to 8 KB
+	attemptTimeout = 5 * time.Second   // of one request with its answer; services answer in milliseconds
+	maxDocument    = input.MaxDocument // real documents have 2 to 8 KB
 	// linkLocal is where metadata services answer by convention.
 	linkLocal = "http://169.254.169.254"
 )

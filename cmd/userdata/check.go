@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -189,7 +190,7 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 		idle:      c.Spec.Servers.Expect == c.Spec.Servers.ControlPlanes && c.Spec.Servers.Workloads != cluster.WorkloadsAll,
 		Announced: c.Spec.Network.BGP.HoldsControlPlanes(), PodNetwork: c.Spec.Network.PodNetwork, Join: c.Spec.Join.CA,
 	}
-	s.endpointHost = c.Spec.EndpointServer()
+	s.endpointHost = cmp.Or(c.Spec.EndpointServer(), onlyAnnouncer(c.Spec))
 	for arch := range c.Spec.Agent.SHA256 {
 		s.AgentPinned = append(s.AgentPinned, arch)
 	}

@@ -79,7 +79,7 @@ func initialise(s cli.Streams, dir string, o scaffold.Options) (err error) {
 	}
 	c, err := parseGenerated(file.Text, o)
 	if err != nil {
-		return cli.Exit(cli.Usage, err)
+		return err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -112,7 +112,7 @@ wrote %s: the signing key for invitations; keep it private
 // parseGenerated validates a generated file, and attributes an error to the argument that caused it.
 func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 	c, problems := cluster.Parse("cluster.yaml", text)
-	badName := fmt.Errorf("%q is not a valid cluster name: use at most 63 lower-case letters, digits and hyphens, such as k8s-bgp", o.Name)
+	badName := cli.Exit(cli.Usage, fmt.Errorf("%q is not a valid cluster name: use at most 63 lower-case letters, digits and hyphens, such as k8s-bgp", o.Name))
 	if c.Metadata.Name != o.Name || o.Name == "" {
 		return c, badName
 	}
@@ -120,7 +120,7 @@ func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 		if p.Severity != cluster.SeverityError {
 			continue
 		}
-		cause := p.Path
+		cause, code := p.Path, cli.Usage
 		switch {
 		case p.Path == "metadata.name":
 			return c, badName
@@ -132,10 +132,25 @@ func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 			cause = "--serve"
 		case strings.HasPrefix(p.Path, "spec.ssh."):
 			cause = "--ssh-key"
+		case strings.HasPrefix(p.Path, "spec.static") && o.Inventory != nil:
+			cause, code = inventoryRow(p.Path, c.Spec, o), cli.Data
 		}
-		return c, fmt.Errorf("%s: %s (%s)", cause, p.Message, p.Hint)
+		return c, cli.Exit(code, fmt.Errorf("%s: %s (%s)", cause, p.Message, p.Hint))
 	}
 	return c, nil
+}
+
+// inventoryRow names the row from which a path in spec.static was generated.
+func inventoryRow(path string, spec cluster.Spec, o scaffold.Options) string {
+	var i int
+	if _, err := fmt.Sscanf(path, "spec.static[%d]", &i); err == nil && i < len(spec.Static) {
+		for _, s := range o.Inventory {
+			if s.Name == spec.Static[i].Hostname {
+				return fmt.Sprintf("row %d of the inventory (%s)", s.Row, s.Name)
+			}
+		}
+	}
+	return "--inventory"
 }
 
 func remainingEdits(file scaffold.File, spec cluster.Spec) string {

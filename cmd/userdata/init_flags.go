@@ -38,8 +38,8 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 		return nil
 	})
 	return func(s cli.Streams) (scaffold.Options, error) {
-		o.Platform, o.Serve, o.Endpoint = strings.ToLower(o.Platform), strings.ToLower(o.Serve), strings.ToLower(o.Endpoint)
-		o.AgentFrom, o.Architecture = defaultAgent(o.Architecture)
+		o.Platform, o.Serve, o.Endpoint = strings.ToLower(o.Platform), hostPort(o.Serve, "http://"), endpointAddress(o.Endpoint)
+		o.AgentFrom, o.Architecture = defaultAgent(architecture(o.Architecture))
 		err := cmp.Or(
 			checkInitValues(set),
 			checkChoice("--platform", o.Platform, scaffold.Platforms),
@@ -75,6 +75,32 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 		o.SSHKeys = slices.Compact(slices.Sorted(slices.Values(o.SSHKeys)))
 		return o, nil
 	}
+}
+
+// hostPort removes the scheme and the final slash of a URL. It keeps text that has nothing else.
+func hostPort(text, scheme string) string {
+	return cmp.Or(strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), scheme), "/"), text)
+}
+
+// endpointAddress adds the API server's port to a host. A URL without a port could also mean 443.
+func endpointAddress(text string) string {
+	address := hostPort(text, "https://")
+	host := strings.Trim(address, "[]")
+	if _, err := netip.ParseAddr(host); (err == nil || hostname.MatchString(host)) && !strings.Contains(text, "://") {
+		return net.JoinHostPort(host, "6443")
+	}
+	return address
+}
+
+// architecture accepts the names that uname and Docker print.
+func architecture(text string) string {
+	switch strings.TrimPrefix(strings.ToLower(strings.TrimSpace(text)), "linux/") {
+	case "amd64", "x86_64", "x86-64", "x64":
+		return "amd64"
+	case "arm64", "arm64/v8", "aarch64":
+		return "arm64"
+	}
+	return text
 }
 
 // defaultAgent returns the agent's source and architecture. A build from source has an agent only

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -81,6 +82,8 @@ type forecast struct {
 	EndpointServer string `json:"endpointServer,omitempty"`
 	// NodeRanges are the pod ranges for which the file sets nodePrefixLength.
 	NodeRanges []nodeRangePlan `json:"nodeRanges,omitempty"`
+
+	onlyAnnouncer string
 }
 
 type nodeRangePlan struct {
@@ -111,6 +114,8 @@ type sessionPlan struct {
 	AS     uint32 `json:"as"`
 	Source string `json:"source"`
 	OwnAS  uint32 `json:"ownAS"`
+	// IgnoredCustomerIP is a customerIP that is not the source, because the server does not have it.
+	IgnoredCustomerIP string `json:"ignoredCustomerIP,omitempty"`
 }
 
 type elasticIPPlan struct {
@@ -156,7 +161,8 @@ func foretell(c cluster.Cluster) (forecast, error) {
 		Members: []memberPlan{}, Absent: []absentPlan{}, ElasticIPs: []elasticIPPlan{}, Pools: []poolPlan{}, Eligible: strings.TrimPrefix(plan.WhoIsEligible(c.Spec.Servers.Eligible), "spec.servers.eligible selects "),
 		Routes: "to each router in the metadata (peer_ips), via the private gateway, from the private address",
 	}
-	f.EndpointServer = c.Spec.EndpointServer()
+	f.onlyAnnouncer = onlyAnnouncer(c.Spec)
+	f.EndpointServer = cmp.Or(c.Spec.EndpointServer(), f.onlyAnnouncer)
 	for _, p := range c.Spec.Kubernetes.PodSubnets {
 		if length := c.Spec.Kubernetes.NodePrefixLength.For(p); length != 0 {
 			f.NodeRanges = append(f.NodeRanges, nodeRangePlan{p.String(), length, 1 << (length - p.Bits())})
@@ -244,8 +250,37 @@ func (m *memberPlan) addSessions(spec cluster.Spec, d device.Device) {
 	}
 	a := plan.AnnouncementFor(spec, d, d.ID)
 	for _, p := range a.Peers {
-		m.Sessions = append(m.Sessions, sessionPlan{p.Address.String(), p.AS, p.Source.String(), a.AS})
+		m.Sessions = append(m.Sessions, sessionPlan{p.Address.String(), p.AS, p.Source.String(), a.AS, ignoredCustomerIP(d, p)})
 	}
+}
+
+func ignoredCustomerIP(d device.Device, p plan.Peer) string {
+	for _, n := range d.BGPNeighbors {
+		if slices.Contains(n.PeerIPs, p.Address) && n.CustomerIP.IsValid() && n.CustomerIP.Unmap() != p.Source {
+			return n.CustomerIP.String()
+		}
+	}
+	return ""
+}
+
+// onlyAnnouncer returns the only possible control plane that has routers to announce the endpoint to.
+// It returns "" if there are several, or if that is not known before boot.
+func onlyAnnouncer(spec cluster.Spec) string {
+	address, _ := spec.Kubernetes.Endpoint.Addr()
+	if spec.Platform != cluster.PlatformStatic || spec.Kubernetes.Endpoint.External || !address.IsValid() ||
+		spec.Network.BGP.ControlPlane == cluster.SpeakerNone || spec.Servers.ControlPlanes < 2 || spec.Join.CA != "" {
+		return ""
+	}
+	var names []string
+	for _, d := range plan.StaticDevices(spec.Static) {
+		if ok, err := plan.Eligible(spec.Servers.Eligible, d); err == nil && ok && len(d.BGPNeighbors) > 0 {
+			names = append(names, d.Hostname)
+		}
+	}
+	if len(names) != 1 {
+		return ""
+	}
+	return names[0]
 }
 
 // foretellAbsence says what becomes of the cluster for every number of servers that

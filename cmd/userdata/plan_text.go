@@ -78,7 +78,9 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 	if left > 0 {
 		fmt.Fprintf(b, "(%d similar rows omitted; use -o json to see all)\n", left)
 	}
-	if k := f.ControlPlanes; k > 1 && f.EndpointServer != "" {
+	if k := f.ControlPlanes; f.onlyAnnouncer != "" {
+		fmt.Fprintf(b, "There is no failover: only %s has BGP neighbours to announce the endpoint to, so the API is unreachable while that server is down.\n", f.onlyAnnouncer)
+	} else if k > 1 && f.EndpointServer != "" {
 		fmt.Fprintf(b, "There is no failover: the endpoint points to %s, so the API is unreachable while that server is down.\n", f.EndpointServer)
 	} else if k > 1 {
 		fmt.Fprintf(b, "Once the cluster has formed, %s of %d may fail.\n", count((k-1)/2, "control plane"), k)
@@ -157,6 +159,9 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 			of := m.Hostname
 			if m.sessionsAs != "" {
 				of += ", if it becomes a " + strings.ReplaceAll(string(m.sessionsAs), "-", " ")
+			}
+			if s.IgnoredCustomerIP != "" {
+				of += " (customerIP " + s.IgnoredCustomerIP + " is ignored: the server does not have that address)"
 			}
 			sessions = append(sessions, []string{s.Router, fmt.Sprint(s.AS), s.Source, fmt.Sprint(s.OwnAS), of})
 		}

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/inventory"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/input"
@@ -132,11 +134,17 @@ func (r *renderFlags) commonFlags(set *flag.FlagSet) func(names []string) (strin
 		return nil
 	})
 	set.Func("dns", "a name server `address` for NoCloud seeds with a static network configuration; can be repeated", func(text string) error {
-		a, err := netip.ParseAddr(text)
-		if err != nil {
+		addresses := strings.Fields(strings.NewReplacer(",", " ", ";", " ").Replace(text))
+		if len(addresses) == 0 {
 			return errors.New("expected an IP address")
 		}
-		r.dns = append(r.dns, a)
+		for _, address := range addresses {
+			a, err := netip.ParseAddr(address)
+			if err != nil {
+				return errors.New("expected an IP address, or several separated by commas")
+			}
+			r.dns = append(r.dns, a)
+		}
 		return nil
 	})
 	file, lock := fileFlag(set), lockFlag(set)
@@ -151,7 +159,7 @@ var renderFormats = slices.Concat(userdata.Formats, []userdata.Format{userdata.T
 
 // check refuses a command line that contradicts itself.
 func (r *renderFlags) check() error {
-	r.ca = cli.CAHash(r.ca)
+	r.ca, r.role = cli.CAHash(r.ca), string(inventory.Role(r.role))
 	if err := cmp.Or(checkJoin(r.join, r.ca), r.invite.check(r.join)); err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"flag"
+	"path"
 	"regexp"
 	"strings"
 	"time"
@@ -39,6 +40,9 @@ func CAHash(text string) string {
 // canonicalise gives flags and arguments that have a fixed set of values the spelling in that set.
 func (p Program) canonicalise(c Command, set *flag.FlagSet, words []string) {
 	set.Visit(func(f *flag.Flag) {
+		if f.Name == "prefix" && f.Value.String() != "" {
+			_ = f.Value.Set(path.Clean(f.Value.String())) // the command validates it
+		}
 		var choices []string
 		if f.Name == "o" {
 			choices = []string{f.DefValue, "json"}

@@ -30,6 +30,7 @@ type Inventory struct {
 // Server is one row of an inventory.
 type Server struct {
 	Name string
+	Row  int // as a spreadsheet shows it
 	// Addresses has the private addresses first. An address without a prefix length is a /32 or /128,
 	// which the agent completes from the kernel.
 	Addresses []cluster.StaticAddress
@@ -104,7 +105,7 @@ func (p *parser) server(r row) Server {
 		p.errs = append(p.errs, fmt.Errorf("%s: row %d has more cells than the header; name every column, and quote cells that contain the separator", p.file, r.number))
 		return Server{}
 	}
-	s := Server{Name: strings.ToLower(strings.TrimSuffix(p.cell(r, nameField), "."))}
+	s := Server{Row: r.number, Name: strings.ToLower(strings.TrimSuffix(p.cell(r, nameField), "."))}
 	if err := name.CheckNode(s.Name); err != nil {
 		p.failf(r, nameField, "the name %s %v; use a hostname such as cp1", quote(s.Name), err)
 	} else {
@@ -138,7 +139,7 @@ func (p *parser) addresses(r row) []cluster.StaticAddress {
 	before := len(p.errs)
 	hasLength := map[netip.Addr]bool{}
 	for _, f := range []field{privateField, addressField, publicField} {
-		for _, text := range p.list(r, f) {
+		for _, text := range joinNetmasks(p.list(r, f)) {
 			prefix, err := parseAddress(text)
 			if err != nil {
 				p.failf(r, f, "%v", err)
@@ -182,26 +183,29 @@ func (p *parser) applyNetmask(r row, address *netip.Prefix) {
 		p.failf(r, netmaskField, "%s is not a valid netmask for %s; use a form such as 24 or 255.255.255.0", quote(text), address.Addr())
 	case !address.IsSingleIP() && prefix != *address:
 		p.failf(r, netmaskField, "%s differs from the prefix length of %s; correct one of them", quote(text), address)
+	case !isHost(prefix):
+		p.failf(r, netmaskField, "%s cannot be a server's address; correct the address or the netmask", prefix)
 	default:
 		*address = prefix
 	}
 }
 
 func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress, hasLength map[netip.Addr]bool) {
-	for _, text := range p.list(r, gatewayField) {
+	gateways := p.list(r, gatewayField)
+	for _, text := range gateways {
 		gateway, err := netip.ParseAddr(text)
 		if err != nil || gateway.Zone() != "" {
 			p.failf(r, gatewayField, "%s is not a valid IP address; use a form such as 10.20.0.1", quote(text))
 			continue
 		}
 		sameFamily := func(a cluster.StaticAddress) bool { return a.Address.Addr().Is4() == gateway.Is4() }
-		i := slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool {
-			return a.Address.Contains(gateway) || sameFamily(a) && gateway.IsLinkLocalUnicast()
-		})
-		if i < 0 { // the gateway of an explicit /32 or /128 is on-link
-			i = slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool {
-				return sameFamily(a) && a.Address.IsSingleIP() && hasLength[a.Address.Addr()] && !a.Gateway.IsValid()
-			})
+		i := slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool { return a.Address.Contains(gateway) })
+		if i < 0 {
+			only := !slices.ContainsFunc(gateways, func(other string) bool { return other != text && strings.Contains(other, ":") == gateway.Is6() })
+			i = onLinkAddress(addresses, gateway, only)
+			if i >= 0 && !gateway.IsLinkLocalUnicast() && !hasLength[addresses[i].Address.Addr()] {
+				i = -1
+			}
 		}
 		switch {
 		case i >= 0 && addresses[i].Address.Addr() == gateway:
@@ -214,4 +218,20 @@ func (p *parser) applyGateways(r row, addresses []cluster.StaticAddress, hasLeng
 			p.failf(r, gatewayField, "%s is not in the subnet of %s; correct the gateway or the prefix length", gateway, addresses[0].Address)
 		}
 	}
+}
+
+// hetznerGateway is a private address, but the gateway of public ones.
+var hetznerGateway = netip.MustParseAddr("172.31.1.1")
+
+// onLinkAddress returns the index of the address for a gateway outside all subnets, or -1. The only
+// gateway of a family is that of the default route, which the public address has.
+func onLinkAddress(addresses []cluster.StaticAddress, gateway netip.Addr, only bool) int {
+	fits := func(a cluster.StaticAddress) bool {
+		return a.Address.Addr().Is4() == gateway.Is4() && !a.Gateway.IsValid() && (a.Address.IsSingleIP() || gateway.IsLinkLocalUnicast())
+	}
+	public := slices.IndexFunc(addresses, func(a cluster.StaticAddress) bool { return a.Public && fits(a) })
+	if public >= 0 && (only || gateway == hetznerGateway || gateway.IsGlobalUnicast() && !device.IsPrivate(gateway)) {
+		return public
+	}
+	return slices.IndexFunc(addresses, fits)
 }

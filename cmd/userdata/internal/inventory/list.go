@@ -20,7 +20,7 @@ var Hostname = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])
 // List is the content of a file that needs only the servers' names.
 type List struct {
 	Entries []Entry
-	// Warnings describe the skipped lines that could have been servers.
+	// Warnings describe the lines that could be either servers or headings.
 	Warnings []string
 }
 
@@ -37,12 +37,10 @@ func ReadList(file string, r io.Reader) (List, error) {
 		return List{}, err
 	}
 	var list List
-	lines := plainRows(text)
-	t, err := findListTable(file, text, lines)
+	rows, err := list.serverRows(file, text)
 	if err != nil {
 		return List{}, err
 	}
-	rows := list.belowHeader(t, lines)
 	switch {
 	case len(rows) == 0:
 		return List{}, fmt.Errorf("%s lists no servers; add one hostname per line", file)
@@ -71,9 +69,9 @@ func plainRows(text []byte) (rows []row) {
 	for line := range strings.Lines(string(text)) {
 		number++
 		words := strings.FieldsFunc(uncommented(line), func(r rune) bool {
-			return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || strings.ContainsRune(`,;|"'`, r)
+			return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || strings.ContainsRune(",;|\"'`", r)
 		})
-		if len(words) > 0 && !strings.HasPrefix(line, "sep=") {
+		if !isBlank(words) && !strings.HasPrefix(line, "sep=") {
 			rows = append(rows, row{number, words})
 		}
 	}
@@ -85,68 +83,109 @@ func uncommented(text string) string {
 	return strings.TrimSpace(text)
 }
 
-// findListTable looks for the most certain header first, because a title can be "Servers", and a
-// server can be named "node". The table has no columns if the list has no header.
-func findListTable(file string, text []byte, lines []row) (table, error) {
-	firstServer := slices.IndexFunc(lines, func(r row) bool { _, err := parseEntry(r.cells); return err == nil })
-	tables := slices.DeleteFunc(candidates(file, text, separators+" "), func(t table) bool {
-		first := t.header.cells[0] // a lone # heads a column of row numbers
-		comment := strings.HasPrefix(first, "#") && (first != "#" || t.separator == ' ')
-		return !t.has(nameField) || comment || t.separator == ' ' && len(t.columns) == 1 || slices.ContainsFunc(t.header.cells[1:], isRoleValue)
+// serverRows returns the name and the role of each server. It prefers the plain form, in which any
+// word can be a server's name, so that a list is not mistaken for a table.
+func (l *List) serverRows(file string, text []byte) ([]row, error) {
+	lines := plainRows(text)
+	plain := lines
+	if len(plain) > 1 && isTitle(plain[0].cells) {
+		plain = plain[1:]
+	}
+	if len(plain) > 0 && isCertainHeading(strings.Join(plain[0].cells, " ")) {
+		header := plain[0].cells
+		plain = slices.DeleteFunc(slices.Clone(plain), func(r row) bool { return slices.Equal(r.cells, header) })
+	} else if len(plain) < len(lines) {
+		l.warnSkipped(file, lines[0])
+	}
+	if slices.ContainsFunc(plain, func(r row) bool { return !isEntry(r) }) {
+		for _, t := range candidates(file, text) {
+			if t.headsList(lines) {
+				l.Warnings = nil
+				return l.tableRows(t, lines)
+			}
+		}
+	}
+	for i, r := range plain {
+		name := r.cells[0]
+		capitalised := i == 0 && name != strings.ToLower(name) && slices.Contains(headings[nameField], normalise(name))
+		if len(r.cells) == 1 && (capitalised || isCertainHeading(name)) {
+			l.Warnings = append(l.Warnings, fmt.Sprintf("%s:%d: reading %s as a server; if it is a title or heading, remove the line", file, r.number, quote(name)))
+		}
+	}
+	return plain, nil
+}
+
+func (l *List) warnSkipped(file string, r row) {
+	l.Warnings = append(l.Warnings, fmt.Sprintf("%s:%d: skipping %s as a title or header; if it is a server, list it below a header such as name,role", file, r.number, quote(strings.Join(r.cells, " "))))
+}
+
+// commented matches a comment, but not the headings "#" and "Rack #".
+var commented = regexp.MustCompile(`#\s*\S`)
+
+// headsList reports whether the candidate's header is a header, rather than a server or a comment.
+func (t *table) headsList(lines []row) bool {
+	cells := t.header.cells
+	switch {
+	case !t.has(nameField), slices.ContainsFunc(cells[:t.columns[nameField]+1], commented.MatchString), slices.ContainsFunc(cells[1:], isRoleValue):
+		return false
+	case slices.ContainsFunc(lines, func(r row) bool { return r.number == t.header.number && isEntry(r) }) && slices.ContainsFunc(cells, commented.MatchString):
+		return false
+	case len(t.columns) > 1:
+		return true
+	}
+	// With one known heading, only the other columns show that this is a table.
+	return t.separator != ' ' && strings.Join(cells[1:], "") != "" && !slices.ContainsFunc(lines, func(r row) bool {
+		return r.number == t.header.number && isEntry(r) || r.number > t.header.number && isEntry(r) && !isCertainHeading(t.cell(t.header, nameField))
 	})
-	for _, isHeader := range []func(table) bool{
-		func(t table) bool { return len(t.columns) > 1 },
-		func(t table) bool { return t.hasCertainHeading() },
-		func(t table) bool { return firstServer < 0 || t.header.number <= lines[firstServer].number },
-	} {
-		if i := slices.IndexFunc(tables, isHeader); i >= 0 {
-			err := tables[i].complete()
-			return tables[i], err
+}
+
+// tableRows returns the name and the role of each row below the header.
+func (l *List) tableRows(t table, lines []row) (rows []row, _ error) {
+	if err := t.complete(); err != nil {
+		return nil, err
+	}
+	certain := len(t.columns) > 1 || isCertainHeading(t.cell(t.header, nameField))
+	for _, r := range lines {
+		if r.number < t.header.number && !isTitle(r.cells) || r.number == t.header.number && !certain {
+			l.warnSkipped(t.file, r)
 		}
-	}
-	return table{file: file}, nil
-}
-
-// hasCertainHeading reports whether the heading of the name column is unlikely to be a server's name.
-func (t *table) hasCertainHeading() bool {
-	heading := normaliseHeading(t.cell(t.header, nameField))
-	return strings.Contains(heading, "name") || heading == "fqdn"
-}
-
-func isRoleValue(cell string) bool {
-	controlPlane, worker, _ := parseRole(uncommented(cell))
-	return (controlPlane || worker) && normalise(cell) != "node" // also a heading
-}
-
-// belowHeader returns the name and the role of each row below the title and the header.
-func (l *List) belowHeader(t table, lines []row) (rows []row) {
-	if !t.has(nameField) && len(lines) > 1 && isTitle(lines[0].cells) {
-		l.Warnings = append(l.Warnings, fmt.Sprintf("%s:%d: skipping %s as a title", t.file, lines[0].number, quote(strings.Join(lines[0].cells, " "))))
-		return lines[1:]
-	}
-	var header []string
-	for len(lines) > 0 && lines[0].number <= t.header.number {
-		r := lines[0]
-		certain := r.number == t.header.number && t.hasCertainHeading()
-		if entry, err := parseEntry(r.cells); err == nil && !certain {
-			l.Warnings = append(l.Warnings, fmt.Sprintf("%s:%d: skipping %s as a title or header; if it is a server, start the file with the line Hostname", t.file, r.number, quote(entry.Name)))
-		}
-		header, lines = r.cells, lines[1:]
-	}
-	if !t.has(nameField) || strings.Join(t.header.cells[1:], "") == "" {
-		return slices.DeleteFunc(lines, func(r row) bool { return slices.Equal(r.cells, header) })
 	}
 	for _, r := range t.rows {
 		rows = append(rows, row{r.number, []string{uncommented(t.cell(r, nameField)), uncommented(t.optional(r, roleField))}})
 	}
-	return rows
+	return rows, nil
 }
 
-// isTitle tells "Rack 7" and "servers of the lab" from a server with a mistyped role, such as "cp1 wroker".
+// isCertainHeading reports whether text heads a column of names, and is not a plausible name such as "server".
+func isCertainHeading(text string) bool {
+	heading := normaliseHeading(text)
+	return slices.Contains(headings[nameField], heading) && (strings.Contains(heading, "name") || heading == "fqdn")
+}
+
+func isRoleValue(cell string) bool {
+	controlPlane, worker, _ := parseRole(uncommented(cell))
+	return (controlPlane || worker) && !slices.Contains(headings[nameField], normalise(cell))
+}
+
+func isEntry(r row) bool {
+	_, err := parseEntry(r.cells)
+	return err == nil
+}
+
+var titleWords = regexp.MustCompile(`(?i)^rack \S*\d|(^| )(servers|nodes|hosts|machines|inventory|list|cluster)(:| |$)`)
+
+// isTitle tells "Rack 7" and "servers of the lab" from a server with a mistyped role, such as "Alpha wroker".
 func isTitle(words []string) bool {
-	_, err := parseEntry(words)
-	return err != nil && len(words) > 1 && !slices.ContainsFunc(words, isRoleValue) &&
-		!strings.ContainsAny(words[0], "0123456789.") && (len(words) > 2 || words[0] != strings.ToLower(words[0]))
+	return len(words) > 1 && !isEntry(row{cells: words}) && !slices.ContainsFunc(words, isRoleValue) &&
+		!strings.ContainsAny(words[0], "0123456789.") && titleWords.MatchString(strings.Join(words, " "))
+}
+
+// Role returns the role that a word such as "master" or "agent" means. It returns other text unchanged.
+func Role(text string) member.Role {
+	if entry, err := parseEntry([]string{"a", text}); err == nil && entry.Role != member.NoRole {
+		return entry.Role
+	}
+	return member.Role(text)
 }
 
 func parseEntry(words []string) (Entry, error) {

@@ -52,6 +52,7 @@ type table struct {
 	header    row
 	columns   map[field]int
 	ignored   []string // labels of the columns that have no field
+	starts    []int    // the position of each heading, if spaces separate the columns
 	rows      []row
 	syntax    error // the first one with this separator
 }
@@ -84,7 +85,7 @@ func readTable(file string, r io.Reader) (table, error) {
 	if err != nil {
 		return table{}, err
 	}
-	for _, t := range candidates(file, text, separators) {
+	for _, t := range candidates(file, text) {
 		if t.has(nameField) && t.has(t.mainAddress()) {
 			err := t.complete()
 			return t, err
@@ -95,7 +96,7 @@ func readTable(file string, r io.Reader) (table, error) {
 
 // candidates returns a table for each separator and each row that could be the header. Rows above the
 // header, such as a title or Excel's "sep=;", are skipped.
-func candidates(file string, text []byte, separators string) (tables []table) {
+func candidates(file string, text []byte) (tables []table) {
 	for _, separator := range separators {
 		rows, err := readRows(text, separator)
 		for i, r := range rows[:min(len(rows), maxTitle)] {
@@ -104,13 +105,16 @@ func candidates(file string, text []byte, separators string) (tables []table) {
 			}
 		}
 	}
-	return tables
+	return append(tables, alignedCandidates(file, text)...)
 }
 
 // complete validates the chosen candidate, and removes comments and repeated headers from its rows.
 func (t *table) complete() error {
 	if t.syntax != nil {
 		return fmt.Errorf("%s: %w", t.file, t.syntax)
+	}
+	if t.separator == ' ' {
+		t.splitAligned()
 	}
 	t.rows = slices.DeleteFunc(t.rows, func(r row) bool {
 		numbered := strings.Trim(r.cells[0], "#0123456789") == "" && t.columns[nameField] > 0
@@ -141,13 +145,18 @@ func readRows(text []byte, separator rune) (rows []row, first error) {
 		number := line - breaks
 		for i, cell := range cells {
 			breaks += strings.Count(cell, "\n")
-			cells[i] = strings.TrimFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || r == '\'' })
+			cells[i] = strings.TrimFunc(cell, func(r rune) bool {
+				return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) || strings.ContainsRune("'`*", r)
+			})
 		}
-		if strings.Join(cells, "") != "" {
+		if !isBlank(cells) {
 			rows = append(rows, row{number, cells})
 		}
 	}
 }
+
+// isBlank reports whether a row is empty or a horizontal rule, as below the header of a Markdown table.
+func isBlank(cells []string) bool { return strings.Trim(strings.Join(cells, ""), "-=+:| ") == "" }
 
 func findColumns(header row) map[field]int {
 	var names []string

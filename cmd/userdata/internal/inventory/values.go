@@ -32,6 +32,28 @@ func splitList(cell string) []string {
 	return strings.FieldsFunc(cell, func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == ';' })
 }
 
+// joinNetmasks attaches each netmask in a list to the address before it.
+func joinNetmasks(values []string) (addresses []string) {
+	for _, value := range values {
+		switch word, last := strings.ToLower(value), len(addresses)-1; {
+		case word == "netmask" || word == "mask":
+		case last >= 0 && (strings.HasPrefix(word, "255.") || strings.HasPrefix(word, "ffff:")):
+			addresses[last] += "/" + value
+		default:
+			addresses = append(addresses, value)
+		}
+	}
+	return addresses
+}
+
+var reserved = netip.MustParsePrefix("240.0.0.0/4") // it has all the usual netmasks
+
+// isHost reports whether a server can have the address, unlike a network or broadcast address.
+func isHost(p netip.Prefix) bool {
+	a := p.Addr()
+	return a.IsGlobalUnicast() && !reserved.Contains(a) && (a.Is6() || p.Bits() >= 31 || p != p.Masked() && p.Contains(a.Next()))
+}
+
 // parseAddress reads a server's address, with or without a prefix length or netmask.
 func parseAddress(text string) (netip.Prefix, error) {
 	host, mask, hasMask := strings.Cut(text, "/")
@@ -46,7 +68,7 @@ func parseAddress(text string) (netip.Prefix, error) {
 	if !ok {
 		return prefix, fmt.Errorf("%s has an invalid prefix length; use a form such as 10.20.0.11/24", quote(text))
 	}
-	if !a.IsGlobalUnicast() || a.Is4() && prefix.Bits() < 31 && prefix == prefix.Masked() {
+	if !isHost(prefix) {
 		return prefix, fmt.Errorf("%s cannot be a server's address; enter the address of its network interface", quote(text))
 	}
 	return prefix, nil
@@ -90,15 +112,22 @@ func parseMAC(cell string) (string, error) {
 
 // parseRole reads one role or a list, such as "control-plane,worker".
 func parseRole(cell string) (controlPlane, worker bool, err error) {
+	var etcd, unknown bool
 	for _, role := range strings.FieldsFunc(cell, func(r rune) bool { return strings.ContainsRune(",;+/&\n", r) }) {
 		switch normalise(role) {
-		case "controlplane", "controlplanes", "control", "controller", "cp", "master":
+		case "controlplane", "controlplanes", "control", "controller", "cp", "master", "server":
 			controlPlane = true
 		case "worker", "workers", "workernode", "node", "agent", "compute":
 			worker = true
+		case "none": // kubectl prints <none>
+		case "etcd":
+			etcd = true
 		default:
-			return false, false, fmt.Errorf("unknown role %s; use control-plane or worker", quote(cell))
+			unknown = true
 		}
+	}
+	if unknown || etcd && !controlPlane { // only control planes run etcd
+		return false, false, fmt.Errorf("unknown role %s; use control-plane or worker", quote(cell))
 	}
 	return controlPlane, worker, nil
 }

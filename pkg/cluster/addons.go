@@ -77,7 +77,7 @@ func (v *validator) addons(read func(path string) ([]byte, error)) {
 		if j, twice := names[a.Name]; !twice {
 			names[a.Name] = i
 		} else if a.Name != "" {
-			v.errorf(p+".name", "add-on names must be unique", "%q is already used by element %d", abbreviate(a.Name), j)
+			v.errorf(p+".name", renamed(a.Name, i), "%q is already used by element %d", abbreviate(a.Name), j)
 		}
 		v.name(p+".name", a.Name)
 		v.addonSource(p, *a)
@@ -90,36 +90,34 @@ func (v *validator) addons(read func(path string) ([]byte, error)) {
 			v.addonWait(index(p+".wait", j), w)
 		}
 		if _, given := v.values[p+".timeout"]; given && a.Timeout < time.Second {
-			v.errorf(p+".timeout", "for example 5m", "invalid timeout %s: must be at least 1s", a.Timeout)
+			v.errorf(p+".timeout", "use 1s, or remove it for the default of 5m", "invalid timeout %s: must be at least 1s", a.Timeout)
 		}
 	}
 	v.podNetwork()
 }
 
 func (v *validator) addonSource(p string, a Addon) {
-	given := 0
-	for _, is := range []bool{a.File != "", a.URL != "", a.Inline != ""} {
-		if is {
-			given++
-		}
-	}
-	switch {
-	case given > 1:
-		v.errorf(p, "keep one of file, url and inline", "only one manifest source may be specified")
-	case given == 0 && v.fine(p+".file", p+".url", p+".inline"):
-		v.errorf(p, "set file, inline, or url and sha256; for example file: calico.yaml", "no manifest source is specified")
+	switch given := keysSet(map[string]bool{"file": a.File != "", "url": a.URL != "", "inline": a.Inline != ""}); {
+	case len(given) > 1:
+		v.errorf(p, keepOne(p, given), "only one manifest source may be specified")
+	case len(given) == 0 && v.fine(p+".file", p+".url", p+".inline"):
+		v.errorf(p, "set "+p+".file: "+or(nearLabel(a.Name), "manifests")+".yaml, or set inline, or url and sha256", "no manifest source is specified")
 	case a.URL == "" && a.SHA256 != "":
-		v.errorf(p+".sha256", "add url, or remove sha256", "may only be set together with url")
+		v.errorf(p+".sha256", "remove it", "may only be set together with url")
 	case a.URL != "":
 		if u, err := url.Parse(a.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-			v.errorf(p+".url", "for example https://mirror.example.net/calico.yaml", "%q is not a valid http or https URL", abbreviate(a.URL))
+			v.errorf(p+".url", use(nearURL(a.URL, "https", "http"), "for example https://mirror.example.net/calico.yaml"), "%q is not a valid http or https URL", abbreviate(a.URL))
 		} else if u.User != nil {
-			v.errorf(p+".url", "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
+			v.errorf(p+".url", withoutCredentials(a.URL), "must not contain credentials, because user-data is not confidential")
+		}
+		compute := "compute it with `curl -sL " + or(nearURL(a.URL, "https", "http"), "URL") + " | sha256sum`"
+		if strings.ContainsAny(a.URL, "?@&;*![") { // the command would need quotes, or repeat a secret
+			compute = "compute it with `curl -sL URL | sha256sum`"
 		}
 		if a.SHA256 == "" {
-			v.missing(p+".sha256", "compute it with `curl -sL URL | sha256sum`; without a checksum, a mirror could run arbitrary code in the cluster")
+			v.missing(p+".sha256", compute+"; without a checksum, a mirror could run arbitrary code in the cluster")
 		} else if !isHex(a.SHA256, 64) {
-			v.errorf(p+".sha256", "compute it with `curl -sL URL | sha256sum`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(a.SHA256))
+			v.errorf(p+".sha256", use(nearHex(a.SHA256, 64), compute), "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(a.SHA256))
 		}
 	}
 }
@@ -196,7 +194,7 @@ func (v *validator) manifests(p, text string) string {
 			return text
 		}
 		if o.APIVersion == "" || o.Kind == "" || o.Metadata.Name == "" && !strings.HasSuffix(o.Kind, "List") {
-			v.errorf(p, "all three are required", "document %d is not a Kubernetes object: apiVersion %q, kind %q, metadata.name %q", n, o.APIVersion, o.Kind, o.Metadata.Name)
+			v.errorf(p, "give every object an apiVersion, a kind and a metadata.name", "document %d is not a Kubernetes object: apiVersion %q, kind %q, metadata.name %q", n, o.APIVersion, o.Kind, o.Metadata.Name)
 			return text
 		}
 		objects++
@@ -216,17 +214,26 @@ func (v *validator) addonWait(p string, w AddonWait) {
 	}
 	switch {
 	case given != 1:
-		v.errorf(p, "use {rollout: daemonset/NAME}, {condition: Available, of: KIND/NAME} or {crd: NAME}", "has %d conditions, expected exactly one", given)
+		v.errorf(p, "remove it, or give each element either rollout, condition with of, or crd", "has %d conditions, expected exactly one", given)
 	case w.Rollout != "" && !rolloutRef.MatchString(w.Rollout):
-		v.errorf(p+".rollout", "for example daemonset/calico-node", "%q must have the form deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
+		v.errorf(p+".rollout", use(nearObject(w.Rollout, rolloutRef, "deployment", "daemonset", "statefulset"), "for example daemonset/calico-node"), "%q must have the form deployment/NAME, daemonset/NAME or statefulset/NAME", abbreviate(w.Rollout))
 	case w.Of != "" && w.Condition == "":
 		v.missing(p+".condition", "for example condition: Available")
 	case w.Condition != "" && !objectRef.MatchString(w.Of):
-		v.errorf(p+".of", "for example deployment/tigera-operator", "%q must have the form KIND/NAME", abbreviate(w.Of))
+		v.errorf(p+".of", use(nearObject(w.Of, objectRef), "for example deployment/tigera-operator"), "%q must have the form KIND/NAME", abbreviate(w.Of))
 	case w.CRD != "" && !crdName.MatchString(w.CRD):
-		v.errorf(p+".crd", "for example ippools.crd.projectcalico.org", "%q is not a valid CRD name", abbreviate(w.CRD))
+		v.errorf(p+".crd", use(keepIf(crdName.MatchString, nearDomain(path.Base(w.CRD))), "for example ippools.crd.projectcalico.org"), "%q is not a valid CRD name", abbreviate(w.CRD))
 	case w.CRD != "" && w.Namespace != "":
 		v.errorf(p+".namespace", "remove it", "CRDs are not namespaced")
 	}
 	v.name(p+".namespace", w.Namespace)
+}
+
+// nearObject corrects KIND/NAME. Without a kind, it assumes a deployment.
+func nearObject(text string, form *regexp.Regexp, kinds ...string) string {
+	kind, name, ok := strings.Cut(strings.Replace(bare(text), " ", "/", 1), "/")
+	if !ok {
+		kind, name = "deployment", kind
+	}
+	return keepIf(form.MatchString, or(nearest(kind, kinds), nearDomain(kind))+"/"+nearDomain(path.Base(name)))
 }

@@ -86,32 +86,41 @@ func (v *validator) agent() {
 	switch release := v.Spec.Artifacts.Versions.Agent; {
 	case a.From != AgentFromLocal && a.From != AgentFromImage:
 	case release != "":
-		v.errorf(at+".from", "set from: release, or remove spec.artifacts.versions.agent", "is %s, but spec.artifacts.versions.agent selects release %q", a.From, abbreviate(release))
+		v.errorf(at+".from", "use release, or remove spec.artifacts.versions.agent", "is %s, but spec.artifacts.versions.agent selects release %q", a.From, abbreviate(release))
 	case a.From == AgentFromImage && len(a.URLs) > 0:
-		v.errorf(at+".from", "remove spec.agent.from or spec.agent.urls", "is image, but spec.agent.urls makes servers download the agent")
+		v.errorf(at+".from", "remove it, or remove spec.agent.urls", "is image, but spec.agent.urls makes servers download the agent")
 	}
 	for _, arch := range sortedKeys(a.SHA256) {
 		p := at + ".sha256." + arch
 		if arch != "amd64" && arch != "arm64" {
-			v.errorf(p, "allowed: amd64, arm64", "unsupported architecture %q", arch)
+			hint := "remove it; only amd64 and arm64 are supported"
+			if near := nearest(arch, architectures); near != "" && a.SHA256[near] == "" {
+				hint = "did you mean " + near + "?"
+			}
+			v.errorf(p, hint, "unsupported architecture %q", arch)
+			continue
 		}
 		if sum := a.SHA256[arch]; !isHex(sum, 64) {
-			v.errorf(p, "compute it with `sha256sum bootstrap_linux_"+arch+"`", "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(sum))
+			v.errorf(p, use(nearHex(sum, 64), "compute it with `sha256sum bootstrap_linux_"+arch+"`"), "%q is not a valid sha256: must be 64 lower-case hex digits", abbreviate(sum))
 		}
 	}
 	if len(a.URLs) > 0 && len(a.SHA256) == 0 && !v.unlocked {
-		v.missing(at+".sha256", "for example sha256: {amd64: …}; compute it with `sha256sum`. Without a checksum, a mirror could run arbitrary code as root on every server")
+		v.missing(at+".sha256", "run `userdata lock`, or set it to the output of `sha256sum` for each architecture; without a checksum, a mirror could run arbitrary code as root on every server")
 	}
 	for i, u := range a.URLs {
 		p := index(at+".urls", i)
 		parsed, err := url.Parse(u)
 		switch {
 		case err == nil && parsed.User != nil:
-			v.errorf(p, "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
+			v.errorf(p, withoutCredentials(u), "must not contain credentials, because user-data is not confidential")
 		case err != nil || !agentURL.MatchString(u) || strings.ContainsAny(u, "[]") && parsed.Host == "":
-			v.errorf(p, "for example https://mirror.example.net/bootstrap_linux_ARCH; percent-encode special characters, such as %24 for $", "%q is not a valid URL", abbreviate(u))
+			v.errorf(p, use(nearURL(u, "https", "http", "ftp", "tftp", "file"), "for example https://mirror.example.net/bootstrap_linux_ARCH; special characters must be percent-encoded"), "%q is not a valid URL", abbreviate(u))
 		case len(a.SHA256) > 1 && !strings.Contains(u, "ARCH"):
-			v.errorf(p, "use ARCH instead of amd64 or arm64 in the file name", "a single file cannot match the checksums of %d architectures", len(a.SHA256))
+			each := strings.NewReplacer("amd64", "ARCH", "arm64", "ARCH").Replace(u)
+			if each == u {
+				each += "_ARCH"
+			}
+			v.errorf(p, use(nearURL(each, parsed.Scheme), "remove it")+"; servers replace ARCH with amd64 or arm64", "a single file cannot match the checksums of %d architectures", len(a.SHA256))
 		}
 	}
 	v.distinct(at+".urls", a.URLs)

@@ -46,7 +46,7 @@ func TestAgentSourceAgainstLock(t *testing.T) {
 	} {
 		lock := lockOf(t, good)
 		lock.Artifacts = append(lock.Artifacts, tt.pin)
-		c, problems := ParseBeside("c.yaml", []byte(strings.Replace(good, "  kubernetes:", "  agent: "+tt.keys+"\n  kubernetes:", 1)), Beside{Lock: &lock})
+		c, problems := parseBesideAndFollow(t, []byte(strings.Replace(good, "  kubernetes:", "  agent: "+tt.keys+"\n  kubernetes:", 1)), Beside{Lock: &lock})
 		got := strings.Join(render(problems), "\n")
 		if pinned := len(c.Spec.Agent.SHA256) > 0; pinned != tt.pinned || !strings.Contains(got, tt.problem) || (got == "") != (tt.problem == "") {
 			t.Errorf("%s with %+v: pinned is %t with problems %q, want %t and %q", tt.keys, tt.pin, pinned, got, tt.pinned, tt.problem)

@@ -65,20 +65,20 @@ func (v *validator) artifacts() {
 	a := v.Spec.Artifacts
 	for i, m := range a.Mirrors {
 		if m != Publishers {
-			v.artifactURL(index(at+".mirrors", i), m, `use "publishers" for the upstream URLs, or a base URL such as http://10.0.0.5/mirror`)
+			v.artifactURL(index(at+".mirrors", i), m, use(or(nearest(m, []string{Publishers}), nearURL(m, "http", "https", "file")), "use publishers for the upstream URLs, or a base URL such as http://10.0.0.5/mirror"))
 		}
 	}
 	v.distinct(at+".mirrors", a.Mirrors)
 	for i, arch := range a.Architectures {
 		if !slices.Contains(architectures, arch) {
-			v.errorf(index(at+".architectures", i), "allowed: amd64, arm64", "unsupported architecture %q", abbreviate(arch))
+			v.errorf(index(at+".architectures", i), allowedHint(arch, architectures), "unsupported architecture %q", abbreviate(arch))
 		}
 	}
 	v.distinct(at+".architectures", a.Architectures)
 	n := a.Versions
 	for key, version := range map[string]string{"agent": n.Agent, "containerd": n.Containerd, "runc": n.Runc, "cniPlugins": n.CNIPlugins, "crictl": n.Crictl} {
 		if version != "" && !releaseWord.MatchString(version) {
-			v.errorf(at+".versions."+key, "for example v2.3.4", "%q is not a valid version", abbreviate(version))
+			v.errorf(at+".versions."+key, use(nearVersion(version), "remove it; the default version is then used"), "%q is not a valid version", abbreviate(version))
 		}
 	}
 	names := map[string]bool{}
@@ -86,19 +86,25 @@ func (v *validator) artifacts() {
 		p := index(at+".images", i)
 		v.name(p+".name", image.Name)
 		if names[image.Name] && image.Name != "" {
-			v.errorf(p+".name", "archive names must be unique", "duplicate archive name %q", image.Name)
+			v.errorf(p+".name", renamed(image.Name, i), "duplicate archive name %q", image.Name)
 		}
 		names[image.Name] = true
 		var file string
 		for j, u := range image.URLs {
-			v.artifactURL(index(p+".urls", j), u, "for example http://10.0.0.5/images-ARCH.tar")
+			v.artifactURL(index(p+".urls", j), u, use(nearURL(u, "http", "https", "file"), "for example http://10.0.0.5/images-ARCH.tar"))
 			if j == 0 {
 				file = path.Base(u)
 			} else if path.Base(u) != file {
-				v.errorf(index(p+".urls", j), "rename the file to "+file[:min(len(file), 255)], "must have the same file name as the first URL")
+				v.errorf(index(p+".urls", j), use(sameFileName(u, file), "remove it"), "must have the same file name as the first URL")
 			}
 		}
 	}
+}
+
+// sameFileName gives a URL another file name. It returns "" if the result is not valid.
+func sameFileName(address, file string) string {
+	address = nearURL(address[:strings.LastIndex(address, "/")+1]+abbreviate(file), "http", "https", "file")
+	return keepIf(func(address string) bool { return path.Base(address) == file }, address)
 }
 
 // artifactURL accepts what the agent fetches from.
@@ -106,7 +112,7 @@ func (v *validator) artifactURL(path, text, hint string) {
 	u, err := url.Parse(text)
 	switch {
 	case err == nil && u.User != nil:
-		v.errorf(path, "serve the file without authentication; its sha256 is verified", "must not contain credentials, because user-data is not confidential")
+		v.errorf(path, withoutCredentials(text), "must not contain credentials, because user-data is not confidential")
 	case err != nil || !agentURL.MatchString(text) || u.RawQuery != "" || u.Fragment != "" || !slices.Contains([]string{"http", "https", "file"}, u.Scheme) || (u.Host == "") != (u.Scheme == "file"):
 		v.errorf(path, hint, "%q is not a valid http, https or file URL", abbreviate(text))
 	}

@@ -36,11 +36,11 @@ func (v *validator) cloud() {
 			v.errorf(controller, "remove it, or set cloudProvider: external", "requires cloudProvider: external")
 		}
 	case given.Addon != "" && given.Manual:
-		v.errorf(controller, "keep one of them", "addon and manual are mutually exclusive")
+		v.errorf(controller, keepOne(controller, []string{"addon", "manual"}), "addon and manual are mutually exclusive")
 	case given.Manual:
 	case given.Addon == "":
 		if v.fine(controller, controller+".addon", controller+".manual") {
-			v.errorf(provider, "set cloudController to {addon: NAME} for the add-on that contains it, or to {manual: true} if you install it yourself; or remove cloudProvider",
+			v.errorf(provider, "set "+controller+": {manual: true} if you install it yourself, or name the add-on that contains it in "+controller+".addon, or remove it",
 				"no cloud controller manager is configured; every node would keep the taint %s, and no pods would start, including CoreDNS", uninitialized)
 		}
 	default:
@@ -56,7 +56,7 @@ func (v *validator) cloudAddon(p, name string) {
 	}
 	at := slices.Index(names, name)
 	if at < 0 {
-		hint := "add it to addons, or use {manual: true}"
+		hint := "set " + parent(p) + ": {manual: true} if you install it yourself, or add the add-on to spec.addons"
 		if near := nearest(name, names); near != "" {
 			hint = "did you mean " + near + "?"
 		}
@@ -85,7 +85,7 @@ func (v *validator) cloudAddon(p, name string) {
 			if !kept[w.Namespace+" "+w.Rollout] && !kept[w.Namespace+" "+w.Of] {
 				continue
 			}
-			v.errorf(index(index("spec.addons", i)+".wait", j), "move "+name+" before this add-on in the list, or remove the wait",
+			v.errorf(index(index("spec.addons", i)+".wait", j), "remove it, or move "+name+" before this add-on in the list",
 				"this wait would never complete: the pods do not tolerate %s, and add-on %s, which removes the taint, is applied later", uninitialized, name)
 		}
 	}

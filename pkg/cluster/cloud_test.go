@@ -46,10 +46,10 @@ func TestCloudProblems(t *testing.T) {
 			`18:20: spec.kubernetes.cloudProvider: unsupported value "equinixmetal" (allowed: external)`,
 		}},
 		{"nobody", "cloudProvider: external\n    cloudController: {}", "[{name: ccm, file: ccm.yaml}]", []string{
-			"18:20: spec.kubernetes.cloudProvider: no cloud controller manager is configured; every node would keep the taint node.cloudprovider.kubernetes.io/uninitialized, and no pods would start, including CoreDNS (set cloudController to {addon: NAME} for the add-on that contains it, or to {manual: true} if you install it yourself; or remove cloudProvider)",
+			"18:20: spec.kubernetes.cloudProvider: no cloud controller manager is configured; every node would keep the taint node.cloudprovider.kubernetes.io/uninitialized, and no pods would start, including CoreDNS (set spec.kubernetes.cloudController: {manual: true} if you install it yourself, or name the add-on that contains it in spec.kubernetes.cloudController.addon, or remove it)",
 		}},
 		{"both", "cloudProvider: external\n    cloudController: {manual: true, addon: ccm}", "[{name: ccm, file: ccm.yaml}]", []string{
-			"19:22: spec.kubernetes.cloudController: addon and manual are mutually exclusive (keep one of them)",
+			"19:22: spec.kubernetes.cloudController: addon and manual are mutually exclusive (remove spec.kubernetes.cloudController.manual, or remove spec.kubernetes.cloudController.addon)",
 		}},
 		{"a manager for nothing", "cloudController: {addon: ccm}", "[{name: ccm, file: ccm.yaml}]", []string{
 			"18:22: spec.kubernetes.cloudController: requires cloudProvider: external (remove it, or set cloudProvider: external)",
@@ -58,7 +58,7 @@ func TestCloudProblems(t *testing.T) {
 			`19:30: spec.kubernetes.cloudController.addon: add-on "ccn" not found in spec.addons (did you mean ccm?)`,
 		}},
 		{"no add-ons", "cloudProvider: external\n    cloudController: {addon: ccm}", "[]", []string{
-			`19:30: spec.kubernetes.cloudController.addon: add-on "ccm" not found in spec.addons (add it to addons, or use {manual: true})`,
+			`19:30: spec.kubernetes.cloudController.addon: add-on "ccm" not found in spec.addons (set spec.kubernetes.cloudController: {manual: true} if you install it yourself, or add the add-on to spec.addons)`,
 		}},
 		{"no pods", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: map.yaml}]", []string{
 			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, which taints every node until the cloud controller manager is running (add the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
@@ -67,7 +67,7 @@ func TestCloudProblems(t *testing.T) {
 			`19:30: spec.kubernetes.cloudController.addon: no Deployment, DaemonSet or StatefulSet in add-on ccm tolerates node.cloudprovider.kubernetes.io/uninitialized, which taints every node until the cloud controller manager is running (add the toleration {key: node.cloudprovider.kubernetes.io/uninitialized, value: "true", effect: NoSchedule})`,
 		}},
 		{"a wait before it", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: cni, file: cni.yaml, wait: [{rollout: daemonset/cni, namespace: kube-system}, {condition: Available, of: deployment/controllers, namespace: kube-system}]}, {name: ccm, file: ccm.yaml}]", []string{
-			"23:97: spec.addons[0].wait[1]: this wait would never complete: the pods do not tolerate node.cloudprovider.kubernetes.io/uninitialized, and add-on ccm, which removes the taint, is applied later (move ccm before this add-on in the list, or remove the wait)",
+			"23:97: spec.addons[0].wait[1]: this wait would never complete: the pods do not tolerate node.cloudprovider.kubernetes.io/uninitialized, and add-on ccm, which removes the taint, is applied later (remove it, or move ccm before this add-on in the list)",
 		}},
 		{"a wait after it", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: ccm.yaml}, {name: cni, file: cni.yaml, wait: [{rollout: deployment/controllers, namespace: kube-system}]}]", nil},
 		{"a service that is gone", "cloudProvider: external\n    cloudController: {addon: ccm}", "[{name: ccm, file: metal.yaml}]", []string{
@@ -76,7 +76,7 @@ func TestCloudProblems(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			file := strings.Replace(good, "  network:", "    "+row.kubernetes+"\n  network:", 1) + "  addons: " + row.addons + "\n"
-			c, problems := ParseBeside("c.yaml", []byte(file), Beside{Read: read})
+			c, problems := parseBesideAndFollow(t, []byte(file), Beside{Read: read})
 			if diff := cmp.Diff(row.want, render(problems)); diff != "" {
 				t.Errorf("problems (-want +got):\n%s", diff)
 			}

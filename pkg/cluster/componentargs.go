@@ -82,17 +82,17 @@ func (v *validator) componentArgs() {
 type podFiles struct {
 	at, program             string
 	byMountPath, byHostPath map[string]ExtraVolume
-	names                   map[string]bool // of the extra volumes
+	volumePaths             map[string]string // the extra volumes in the cluster file, by name
 }
 
 func newPodFiles(at, program string, mounted []string, volumes []ExtraVolume) podFiles {
-	p := podFiles{at, program, map[string]ExtraVolume{}, map[string]ExtraVolume{}, map[string]bool{}}
+	p := podFiles{at, program, map[string]ExtraVolume{}, map[string]ExtraVolume{}, map[string]string{}}
 	for _, dir := range mounted {
 		p.byMountPath[dir] = ExtraVolume{HostPath: dir, MountPath: dir}
 	}
-	for _, x := range volumes {
+	for i, x := range volumes {
 		x.MountPath, x.HostPath = path.Clean(x.MountPath), path.Clean(x.HostPath)
-		p.byMountPath[x.MountPath], p.byHostPath[x.HostPath], p.names[x.Name] = x, x, true
+		p.byMountPath[x.MountPath], p.byHostPath[x.HostPath], p.volumePaths[x.Name] = x, x, index(at+".extraVolumes", i)
 	}
 	return p
 }
@@ -119,13 +119,20 @@ func (p podFiles) mountHint(file, hostPath, options string) string {
 		return fmt.Sprintf("use %q; etcd has no extraVolumes, so the file must be in that directory on the servers", path.Join(dir, path.Base(file)))
 	}
 	if !path.IsAbs(file) {
-		return fmt.Sprintf("use %q, and mount the file with %s.extraVolumes", path.Join("/etc/kubernetes", file), p.at)
+		file = path.Join("/etc/kubernetes", path.Clean("/"+file))
+		if _, _, mounted := volumeOf(p.byMountPath, file); mounted {
+			return fmt.Sprintf("use %q", file)
+		}
+		if x, rest, ok := volumeOf(p.byHostPath, file); ok {
+			return fmt.Sprintf("use %q", x.MountPath+rest)
+		}
+		return fmt.Sprintf("use %q and %s", file, p.mountHint(file, file, options))
 	}
-	n := len(p.names)
-	for p.names["extra-"+strconv.Itoa(n)] {
+	n := len(p.volumePaths)
+	for p.volumePaths["extra-"+strconv.Itoa(n)] != "" {
 		n++
 	}
-	return fmt.Sprintf("set %s.extraVolumes[%d]: {name: extra-%d, hostPath: %q, mountPath: %[4]q, %s}", p.at, len(p.names), n, path.Clean(hostPath), options)
+	return fmt.Sprintf("set %s.extraVolumes[%d]: {name: extra-%d, hostPath: %q, mountPath: %[4]q, %s}", p.at, len(p.volumePaths), n, path.Clean(hostPath), options)
 }
 
 func (v *validator) inputFile(at, flag, file string, pod podFiles) {
@@ -148,7 +155,7 @@ func (v *validator) outputFile(at string, a ExtraArg, pod podFiles) {
 		case !ok:
 			v.warnf(at, pod.mountHint(file, path.Dir(file), "pathType: DirectoryOrCreate"), "--%s names %q, but no volume mounts that file in the pod, so the log is lost when %s restarts", a.Name, abbreviate(file), pod.program)
 		case x.ReadOnly:
-			v.failf(at, "remove readOnly from volume "+x.Name, "--%s names %q, but its volume is read-only, so %s cannot start", a.Name, abbreviate(file), pod.program)
+			v.failf(at, "remove "+pod.volumePaths[x.Name]+".readOnly", "--%s names %q, but its volume is read-only, so %s cannot start", a.Name, abbreviate(file), pod.program)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func runChecks(t *testing.T, rows ...checkRow) {
 			}
 			file = strings.Replace(file, row.edits[i], row.edits[i+1], 1)
 		}
-		_, problems := Parse("c.yaml", []byte(file))
+		_, problems := parseAndFollow(t, []byte(file))
 		var got, want []string
 		if row.want != "" {
 			want = strings.Split(row.want, "\n")
@@ -160,7 +160,7 @@ func TestHostAddresses(t *testing.T) {
 	runChecks(t,
 		replacing(at+"address: use", n3, "10.0.1.0/24}]"),
 		replacing(at+"address: use", n3, "10.0.1.255/24}]"),
-		replacing(at+"address: remove", n3, "169.254.1.3/16}]"),
+		replacing(at+"address: use", n3, "169.254.1.3/16}]"),
 		replacing("", n3, "10.0.2.0/31, gateway: 10.0.2.1}]"),
 		replacing("", n3, "10.0.3.255/16}]"),
 		replacing(at+"gateway: use", n3, "10.0.1.3/24, gateway: 10.0.1.255}]"),
@@ -168,8 +168,8 @@ func TestHostAddresses(t *testing.T) {
 		replacing("error kubernetes.endpoint: use", "api.corp.net", "0.0.0.0"),
 		replacing("error kubernetes.endpoint: use", "api.corp.net", "10.0.1.255"),
 		inSpec("error proxy.https: use", `proxy: {https: "http://224.0.0.1:3128"}`),
-		inSpec("error network.elasticIPs[0].address: remove it", "network: {elasticIPs: [{address: 10.0.1.254/32, on: control-planes}]}", n3, routed),
-		inSpec("warning network.loadBalancer.pools[0].addresses[0]: remove it", "network: {bgp: {services: builtin}, loadBalancer: {pools: [{name: a, addresses: [10.0.1.240/28]}]}}",
+		inSpec("error network.elasticIPs[0].address: remove spec.network.elasticIPs[0],", "network: {elasticIPs: [{address: 10.0.1.254/32, on: control-planes}]}", n3, routed),
+		inSpec("warning network.loadBalancer.pools[0].addresses[0]: remove spec.network.bgp.services", "network: {bgp: {services: builtin}, loadBalancer: {pools: [{name: a, addresses: [10.0.1.240/28]}]}}",
 			n3, routed, "expect: 3", "workloads: all, expect: 3"),
 	)
 }
@@ -259,7 +259,7 @@ func TestComponentArgs(t *testing.T) {
 		arg("", "apiServer", "etcd-prefix", "/registry", "", ""),
 		arg("", "apiServer", "audit-log-path", "-", "", ""),
 		arg("warning", "apiServer", "audit-log-path", "/var/log/a/a.log", "", ".value: set"),
-		arg("error", "apiServer", "audit-log-path", "/a/a.log", "hostPath: /a, mountPath: /a, readOnly: true", ".value: remove readOnly"),
+		arg("error", "apiServer", "audit-log-path", "/a/a.log", "hostPath: /a, mountPath: /a, readOnly: true", ".value: remove spec.kubernetes.apiServer.extraVolumes[0].readOnly"),
 		arg("error", "scheduler", "config", "/etc/kubernetes/pki/s.yaml", "", ".value: set"),
 		arg("error", "etcd", "client-crl-file", "/etc/crl.pem", "", `.value: use "/etc/kubernetes/pki/etcd/crl.pem"`),
 		arg("error", "controllerManager", "pod-eviction-timeout", "1m", "", ": remove it"),

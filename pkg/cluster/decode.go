@@ -90,9 +90,8 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 // its type errors and silently ignores a second document.
 type decoder struct {
 	report
-	stored   bool              // as validator.stored
-	expanded int               // list elements that spellings have added
-	written  map[string]string // the user's path of each element that they have moved
+	stored   bool // as validator.stored
+	expanded int  // list elements that spellings have added
 }
 
 // newDecoder begins the report on a file, with how it was saved.
@@ -126,6 +125,9 @@ const (
 func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	if n.Kind == yaml.AliasNode || n.Anchor != "" {
 		hint := "repeat the value instead"
+		if n.Anchor != "" {
+			hint = "remove &" + abbreviate(n.Anchor) + "; repeat the value wherever it is needed"
+		}
 		if isNull(n) {
 			hint = "a value that begins with & must be quoted"
 		}
@@ -187,7 +189,7 @@ func (d *decoder) structure(n *yaml.Node, path string, v reflect.Value) {
 	seen := d.pairs(n, path, func(key string, kn, vn *yaml.Node) {
 		i, ok := fields[key]
 		if !ok {
-			meant = append(meant, d.unknown(kn, path, v.Type()))
+			meant = append(meant, d.unknown(kn, n, path, v.Type()))
 			d.broken[join(path, key)] = true // what it shall say is not known
 			return
 		}
@@ -318,7 +320,7 @@ func (d *decoder) free(n *yaml.Node, path string, v reflect.Value) {
 		case n.Tag == "!!timestamp":
 			v.Set(reflect.ValueOf(n.Value)) // JSON has no times; what they are passed to wants text
 		case err != nil || !isPlain(x):
-			d.refuse(n, path, "use a string, a number, a boolean, a list or a mapping", "unsupported value %s", describe(n))
+			d.refuse(n, path, "remove it, or use a string, a number, a boolean, a list or a mapping", "unsupported value %s", describe(n))
 		case x != nil:
 			v.Set(reflect.ValueOf(x))
 		}

@@ -109,15 +109,15 @@ func (v *validator) discovery() {
 		ways = append(ways, set...)
 		switch {
 		case len(set) > 1:
-			v.errorf(p, "use a separate element for each: - "+set[0]+": …", "combines %s; only one method is allowed per element", strings.Join(set, " and "))
+			v.errorf(p, "move "+p+"."+set[len(set)-1]+" to a separate element", "combines %s; only one method is allowed per element", strings.Join(set, " and "))
 		case len(set) == 0 && v.fine(p+".packetAPI") && v.fine(p+".subnet") && v.fine(p+".dns"):
-			v.missing(p+".static", "for example static: [10.99.14.9]; or subnet: private, dns: NAME, multicast: true, packetAPI: {…}, eip: true")
+			v.missing(p+".static", "set "+p+".subnet: private, or set one of static, dns, multicast, packetAPI and eip")
 		}
 		v.subnet(p+".subnet", d.Subnet)
 		v.dnsName(p+".dns", d.DNS)
 		v.packetAPI(p+".packetAPI", d.PacketAPI)
 		if d.EIP && v.Spec.Kubernetes.Endpoint.Address == "" {
-			v.errorf(p+".eip", "set kubernetes.endpoint, or list server addresses: - static: [10.99.14.9]", "requires kubernetes.endpoint to be set")
+			v.errorf(p+".eip", "set "+p+": {subnet: private}, or set "+endpointKey+" to the cluster's endpoint", "requires kubernetes.endpoint to be set")
 		}
 		for j, a := range d.Static {
 			v.staticSeed(fmt.Sprintf("%s.static[%d]", p, j), a, seen[a])
@@ -130,7 +130,7 @@ func (v *validator) discovery() {
 
 func (v *validator) staticSeed(p string, a netip.Addr, twice bool) {
 	if !isUnicast(a) {
-		v.errorf(p, "use the private address of a founding server", "%s is not a valid server address", a)
+		v.errorf(p, "remove it, or use the private address of a founding server", "%s is not a valid server address", a)
 	}
 	if twice {
 		v.errorf(p, "remove the duplicate", "%s is listed twice", a)
@@ -144,14 +144,28 @@ func (v *validator) enoughDiscovery(at string, ways, static []string) {
 	others := slices.ContainsFunc(ways, func(w string) bool { return w != "static" && w != "eip" })
 	switch {
 	case len(v.Spec.Discovery) == 0 && v.Spec.Join.CA != "":
-		v.missing(at, "required for a joining server to find the cluster; list private addresses of its servers, for example - static: [10.99.14.9, 10.99.14.11]")
+		v.missing(at, v.discoveryHint()+"; a joining server needs it to find the cluster")
 	case len(v.Spec.Discovery) == 0 && n > 1:
-		v.missing(at, fmt.Sprintf("required for %d servers to find each other; list private addresses of founding servers, for example - static: [10.99.14.9, 10.99.14.11]", n))
+		v.missing(at, fmt.Sprintf("%s; %d servers need it to find each other", v.discoveryHint(), n))
 	case len(ways) > 0 && len(static) == 0 && !others && v.Spec.Join.CA == "" && n > 1:
-		v.errorf(at, "add another method, such as - subnet: private", "the eip method only discovers an existing cluster; founding servers cannot use it to find each other")
+		v.errorf(at, "add {subnet: private} to "+at, "the eip method only discovers an existing cluster; founding servers cannot use it to find each other")
 	case len(static) == 1 && n > 2 && !others && v.whole(at):
 		v.warnf(at, "list private addresses of more founding servers", "if %s does not boot, the other servers cannot discover each other", static[0])
 	}
+}
+
+// discoveryHint proposes the servers in spec.static, if the file has their addresses.
+func (v *validator) discoveryHint() string {
+	var nodes []netip.Addr
+	for _, s := range v.Spec.knownServers().list {
+		if a := s.node.Addr(); isUnicast(a) && len(nodes) < 3 && v.Spec.Join.CA == "" {
+			nodes = append(nodes, a)
+		}
+	}
+	if len(nodes) < 2 {
+		return "set spec.discovery: [{subnet: private}], or list private addresses of servers in its static key"
+	}
+	return "set spec.discovery: [{static: " + addressList(nodes) + "}]"
 }
 
 func (v *validator) subnet(p, subnet string) {
@@ -161,15 +175,12 @@ func (v *validator) subnet(p, subnet string) {
 	prefix, err := netip.ParsePrefix(subnet)
 	switch {
 	case err != nil:
-		hint := "use subnet: private, or a range such as 10.99.14.0/24"
-		if a, err := netip.ParseAddr(subnet); err == nil && a.Is4() {
-			hint = "use " + netip.PrefixFrom(a, 24).Masked().String()
-		}
+		hint := use(nearPrefix(p, subnet), "use private, or a range such as 10.99.14.0/24")
 		v.errorf(p, hint, "%q is not a valid CIDR", abbreviate(subnet))
 	case prefix != prefix.Masked():
 		v.errorf(p, "use "+prefix.Masked().String(), "%s has host bits set", prefix)
 	case prefix.Addr().BitLen()-prefix.Bits() > 12: // 1<<12 is SubnetMost
-		v.errorf(p, fmt.Sprintf("the limit is %d addresses, a /%d; split the range into separate elements", SubnetMost, prefix.Addr().BitLen()-12), "%s has too many addresses to probe", prefix)
+		v.errorf(p, resized(prefix, prefix.Addr().BitLen()-12)+", or the part of the range that has the servers; each element can cover one such part", "%s has too many addresses to probe: the limit is %d", prefix, SubnetMost)
 	default:
 		v.example(p, prefix.Addr())
 	}
@@ -183,9 +194,9 @@ func (v *validator) dnsName(p, name string) {
 		return
 	}
 	if _, err := netip.ParseAddr(name); err == nil {
-		v.errorf(p, "use - static: ["+name+"]", "%s is an IP address, expected a DNS name", name)
+		v.errorf(p, "set "+parent(p)+": {static: ["+yamlWord(name)+"]}", "%s is an IP address, expected a DNS name", name)
 	} else if len(name) > 253 || !dnsLabels.MatchString(name) {
-		v.errorf(p, "for example k8s.example.net, or _muster._udp.example.net for SRV records", "%q is not a valid DNS name", abbreviate(name))
+		v.errorf(p, use(or(keepIf(func(host string) bool { return len(host) <= 253 && dnsLabels.MatchString(host) }, hostPart(name)), nearDomain(name)), "for example k8s.example.net, or _muster._udp.example.net for SRV records"), "%q is not a valid DNS name", abbreviate(name))
 	}
 }
 
@@ -197,9 +208,9 @@ func (v *validator) packetAPI(p string, api PacketAPI) {
 	switch {
 	case api.URL == "": // said to be missing
 	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "":
-		v.errorf(p+".url", "for example https://api.example.net/metal/v1", "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(api.URL))
+		v.errorf(p+".url", use(nearURL(api.URL, "https", "http"), "for example https://api.example.net/metal/v1"), "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(api.URL))
 	case u.Scheme == "http":
-		v.warnf(p+".url", "use https", "sends the token over the network unencrypted")
+		v.warnf(p+".url", use(nearURL(api.URL, "https"), "use an https URL"), "sends the token over the network unencrypted")
 	}
 	if api.Project != "" && url.PathEscape(api.Project) != api.Project {
 		v.errorf(p+".project", "use the project's ID, not its name", "%q is not a valid project ID", abbreviate(api.Project))

@@ -16,7 +16,7 @@ func TestDrainIsChecked(t *testing.T) {
 		`emptyDir: keep`:    `allowed: evict, protect`,
 		`unmanaged: delete`: `allowed: evict, protect`,
 	} {
-		_, problems := Parse("c.yaml", []byte(good+"  upkeep: {drain: {"+text+"}}\n"))
+		_, problems := parseAndFollow(t, []byte(good+"  upkeep: {drain: {"+text+"}}\n"))
 		if err := Err(problems); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, expected %s", text, err, want)
 		}
@@ -24,7 +24,7 @@ func TestDrainIsChecked(t *testing.T) {
 }
 
 func TestDrainDefaultsAreNotWritten(t *testing.T) {
-	c, problems := Parse("c.yaml", []byte(good+"  upkeep: {paused: true}\n"))
+	c, problems := parseAndFollow(t, []byte(good+"  upkeep: {paused: true}\n"))
 	text, err := MarshalSpec(c)
 	if Err(problems) != nil || err != nil || strings.Contains(string(text), "drain") {
 		t.Errorf("%v, %v\n%s", problems, err, text)
@@ -37,7 +37,7 @@ func TestDrainDefaultsAreNotWritten(t *testing.T) {
 func TestDrainInTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../docs/drains.md")
 	example := regexp.MustCompile(`\n      upkeep:\n(.+\n)+`).Find(page)
-	c, problems := Parse("c.yaml", []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
+	c, problems := parseAndFollow(t, []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
 	if err != nil || Err(problems) != nil || !c.Spec.Upkeep.Drain.Protects() {
 		t.Errorf("%v, %v\n%s", err, problems, example)
 	}

@@ -91,7 +91,7 @@ func (v *validator) nodes(at string, list []string) int {
 		if err := name.CheckNode(node); err == nil || !v.fine(index(at, i)) {
 			nodes[node] = true
 		} else {
-			v.warnf(index(at, i), "use the server's node name", "%q matches no server: it %v", abbreviate(hostname), err)
+			v.warnf(index(at, i), use(keepIf(isNodeName, nearDomain(hostname)), "use the server's node name"), "%q matches no server: it %v", abbreviate(hostname), err)
 		}
 	}
 	return len(nodes)
@@ -125,7 +125,7 @@ func (v *validator) enough(servers []StaticServer) {
 			n++
 		}
 	}
-	if n < k && v.fine("spec.servers.controlPlanes", at, "spec.static") {
-		v.errorf(at, "select more servers from spec.static, or lower controlPlanes", "selects %s in spec.static, but controlPlanes is %d", count(n, "server"), k)
+	if n < k && k <= v.Spec.Servers.Expect && v.fine("spec.servers.controlPlanes", at, "spec.static") {
+		v.errorf(at, tooFewEligible(n), "selects %s in spec.static, but controlPlanes is %d", count(n, "server"), k)
 	}
 }

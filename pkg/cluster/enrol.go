@@ -31,7 +31,7 @@ func (v *validator) enrol() {
 	e := v.Spec.Servers.Enrol
 	for i, h := range e.Hardware {
 		if !isHex(h, 32) && !IsCAHash(h) {
-			v.errorf(index(at+".hardware", i), "on the server, run `bootstrap tpm` for the key, or see the hw field in `bootstrap status -o json` for the ID",
+			v.errorf(index(at+".hardware", i), use(or(nearHex(h, 32), nearKeyHash(h)), "on the server, run `bootstrap tpm` for the key, or see the hw field in `bootstrap status -o json` for the ID"),
 				"%q is neither an endorsement key (sha256: and 64 hex digits) nor a hardware ID (32 hex digits)", abbreviate(h))
 		}
 	}

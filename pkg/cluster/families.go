@@ -74,37 +74,51 @@ func (v *validator) reachable() {
 	if !first.IsValid() {
 		return
 	}
+	switchFamily, seedHint := v.otherFamily(), fmt.Sprintf("remove it, or use the server's private IPv%d address", families[0])
+	if switchFamily != "" && !slices.ContainsFunc(v.Spec.knownServers().list, func(s knownServer) bool { return s.node.IsValid() }) {
+		seedHint = switchFamily
+	}
 	for i, d := range v.Spec.Discovery {
 		for j, a := range d.Static {
 			p := fmt.Sprintf("spec.discovery[%d].static[%d]", i, j)
 			if a.IsValid() && isUnicast(a) && familyOf(a) != families[0] && v.fine(p) {
-				v.errorf(p, v.otherFamily(familyOf(a)), "%s is IPv%d, but servers listen on their private IPv%d addresses because the first range in serviceSubnets is %s", a, familyOf(a), families[0], first)
+				v.errorf(p, seedHint, "%s is IPv%d, but servers listen on their private IPv%d addresses because the first range in serviceSubnets is %s", a, familyOf(a), families[0], first)
 			}
 		}
 	}
 	if v.Spec.Platform != PlatformStatic {
 		return
 	}
+	singleStack := v.rangesFor(families[0])
 	for i, s := range v.Spec.Static {
-		v.serverFamilies(index("spec.static", i)+".addresses", s, families)
+		v.serverFamilies(index("spec.static", i)+".addresses", s, families, switchFamily, singleStack)
 	}
 }
 
-// otherFamily is the remedy where servers have one family and the ranges begin with
-// the other.
-func (v *validator) otherFamily(have int) string {
-	k := v.Spec.Kubernetes
-	if len(k.Families()) == 2 {
-		return fmt.Sprintf("list the servers' private IPv%d addresses, or put the IPv%d range first in podSubnets and serviceSubnets", 10-have, have)
+// otherFamily is the hint to put the other address family first. It is "" if some server lacks a
+// private address of that family, because the change would only move the error there.
+func (v *validator) otherFamily() string {
+	families := v.Spec.Kubernetes.Families()
+	other, described := 10-families[0], false
+	for _, s := range v.Spec.Static {
+		if len(s.Addresses) > 0 && !slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool { return !a.Public && familyOf(a.Address.Addr()) == other }) {
+			return ""
+		}
+		described = described || len(s.Addresses) > 0
 	}
-	if have == 6 {
-		return "for IPv6-only servers, set podSubnets: [fd01::/64] and serviceSubnets: [fd98::/108], or use your own ranges"
+	for _, d := range v.Spec.Discovery {
+		if !described && slices.ContainsFunc(d.Static, func(a netip.Addr) bool { return a.IsValid() && familyOf(a) != other }) {
+			return ""
+		}
 	}
-	return "for IPv4-only servers, omit podSubnets and serviceSubnets, or use IPv4 ranges"
+	if len(families) == 2 {
+		return v.rangesFor(other, families[0])
+	}
+	return v.rangesFor(other)
 }
 
-// serverFamilies checks one described server.
-func (v *validator) serverFamilies(path string, s StaticServer, families []int) {
+// serverFamilies checks one described server. The last two arguments are hints.
+func (v *validator) serverFamilies(path string, s StaticServer, families []int, switchFamily, singleStack string) {
 	if !v.fine(path) || len(s.Addresses) == 0 || slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool { return !a.Address.IsValid() }) {
 		return
 	}
@@ -115,14 +129,14 @@ func (v *validator) serverFamilies(path string, s StaticServer, families []int) 
 	}
 	ranges := v.Spec.Kubernetes.ServiceSubnets
 	if !private[families[0]] && (private[4] || private[6]) {
-		v.errorf(path, "add one; alternatively, "+v.otherFamily(10-families[0]), "server %s has no private IPv%d address, but the first range in serviceSubnets is %s", cmp.Or(s.Hostname, s.ID), families[0], ranges[0])
+		v.errorf(path, cmp.Or(switchFamily, fmt.Sprintf("add the server's own private IPv%d address", families[0])), "server %s has no private IPv%d address, but the first range in serviceSubnets is %s", cmp.Or(s.Hostname, s.ID), families[0], ranges[0])
 		return
 	}
-	if len(families) > 1 && !any[families[1]] {
-		v.errorf(path, "add one, or remove "+ranges[1].String()+" and the pod range of the same family", "server %s has no IPv%d address, but serviceSubnets includes %s", cmp.Or(s.Hostname, s.ID), families[1], ranges[1])
+	if len(families) > 1 && families[1] != families[0] && !any[families[1]] {
+		v.errorf(path, singleStack+", or add such an address to the server", "server %s has no IPv%d address, but serviceSubnets includes %s", cmp.Or(s.Hostname, s.ID), families[1], ranges[1])
 	}
 	if a, ok := v.Spec.Kubernetes.Endpoint.Addr(); ok && !any[familyOf(a)] {
-		v.errorf("spec.kubernetes.endpoint", fmt.Sprintf("use an IPv%d address, or assign an IPv%d address to every server", 10-familyOf(a), familyOf(a)), "server %s has no IPv%d address, so it cannot reach %s", cmp.Or(s.Hostname, s.ID), familyOf(a), a)
+		v.errorf("spec.kubernetes.endpoint", fmt.Sprintf("use the endpoint's own IPv%d address, or assign an IPv%d address to every server", 10-familyOf(a), familyOf(a)), "server %s has no IPv%d address, so it cannot reach %s", cmp.Or(s.Hostname, s.ID), familyOf(a), a)
 	}
 }
 

@@ -50,31 +50,31 @@ func TestFamilyProblems(t *testing.T) {
 		want                 []string
 	}{
 		{"pod range too wide", good, "172.16.0.0/12", "172.0.0.0/7", []string{
-			"16:18: spec.kubernetes.podSubnets[0]: 172.0.0.0/7 is too large: kube-controller-manager supports at most 65,536 node subnets of size /24 (use a /8 to /24)",
+			"16:18: spec.kubernetes.podSubnets[0]: 172.0.0.0/7 is too large: kube-controller-manager supports at most 65,536 node subnets of size /24 (use 172.0.0.0/8 or a smaller range)",
 		}},
 		{"the guide's ranges", good, ranges, guideRanges, nil},
 		{"IPv6 alone, of IPv4 servers", good, ranges, six, []string{
-			"12:16: spec.discovery[0].static[0]: 10.99.14.9 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (for IPv4-only servers, omit podSubnets and serviceSubnets, or use IPv4 ranges)",
-			"12:28: spec.discovery[0].static[1]: 10.99.14.11 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (for IPv4-only servers, omit podSubnets and serviceSubnets, or use IPv4 ranges)",
+			"12:16: spec.discovery[0].static[0]: 10.99.14.9 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (set spec.kubernetes.podSubnets: [172.16.0.0/12] and set spec.kubernetes.serviceSubnets: [192.168.0.0/16])",
+			"12:28: spec.discovery[0].static[1]: 10.99.14.11 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (set spec.kubernetes.podSubnets: [172.16.0.0/12] and set spec.kubernetes.serviceSubnets: [192.168.0.0/16])",
 		}},
 		{"IPv6 first, of IPv4 servers", good, "10.99.14.9, 10.99.14.11]\n  kubernetes:\n    version: v1.36.3\n    endpoint: 147.75.194.92:6443\n    " + ranges, "10.99.14.9]\n  kubernetes:\n    version: v1.36.3\n    endpoint: 147.75.194.92:6443\n    " + sixFirst, []string{
 			"12:5: warning: spec.discovery: if 10.99.14.9 does not boot, the other servers cannot discover each other (list private addresses of more founding servers)",
-			"12:16: spec.discovery[0].static[0]: 10.99.14.9 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (list the servers' private IPv6 addresses, or put the IPv4 range first in podSubnets and serviceSubnets)",
+			"12:16: spec.discovery[0].static[0]: 10.99.14.9 is IPv4, but servers listen on their private IPv6 addresses because the first range in serviceSubnets is fd98::/108 (set spec.kubernetes.podSubnets: [10.1.0.0/16, fd01::/64] and set spec.kubernetes.serviceSubnets: [10.152.183.0/24, fd98::/108])",
 		}},
 		{"IPv6 servers, default ranges", good, "10.99.14.9, 10.99.14.11", "'fd66::9', 10.99.14.11", []string{
-			"12:16: spec.discovery[0].static[0]: fd66::9 is IPv6, but servers listen on their private IPv4 addresses because the first range in serviceSubnets is 192.168.0.0/16 (for IPv6-only servers, set podSubnets: [fd01::/64] and serviceSubnets: [fd98::/108], or use your own ranges)",
+			"12:16: spec.discovery[0].static[0]: fd66::9 is IPv6, but servers listen on their private IPv4 addresses because the first range in serviceSubnets is 192.168.0.0/16 (remove it, or use the server's private IPv4 address)",
 		}},
 		{"static, both families", static(guideRanges), one, both, nil},
 		{"static, IPv6 alone", static(six), "- {address: 10.99.14.9/31, gateway: 10.99.14.8}", "- {address: 'fd66::9/127', gateway: 'fd66::8'}", nil},
 		{"static, the second family is public", static(guideRanges), one, one + "\n        - {address: '2604:1380:1::9/127', gateway: '2604:1380:1::8', public: true}", nil},
 		{"static, no address of the first family", static(six), "", "", []string{
-			"13:9: spec.static[0].addresses: server cp1 has no private IPv6 address, but the first range in serviceSubnets is fd98::/108 (add one; alternatively, for IPv4-only servers, omit podSubnets and serviceSubnets, or use IPv4 ranges)",
+			"13:9: spec.static[0].addresses: server cp1 has no private IPv6 address, but the first range in serviceSubnets is fd98::/108 (set spec.kubernetes.podSubnets: [172.16.0.0/12] and set spec.kubernetes.serviceSubnets: [192.168.0.0/16])",
 		}},
 		{"static, no address of the second family", static(guideRanges), "", "", []string{
-			"13:9: spec.static[0].addresses: server cp1 has no IPv6 address, but serviceSubnets includes fd98::/108 (add one, or remove fd98::/108 and the pod range of the same family)",
+			"13:9: spec.static[0].addresses: server cp1 has no IPv6 address, but serviceSubnets includes fd98::/108 (set spec.kubernetes.podSubnets: [10.1.0.0/16] and set spec.kubernetes.serviceSubnets: [10.152.183.0/24], or add such an address to the server)",
 		}},
 		{"static, an endpoint that it cannot reach", static("endpoint: {address: '[2604:1380::1]:6443', external: true}"), "", "", []string{
-			"18:15: spec.kubernetes.endpoint: server cp1 has no IPv6 address, so it cannot reach 2604:1380::1 (use an IPv4 address, or assign an IPv6 address to every server)",
+			"18:15: spec.kubernetes.endpoint: server cp1 has no IPv6 address, so it cannot reach 2604:1380::1 (use the endpoint's own IPv4 address, or assign an IPv6 address to every server)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
@@ -82,11 +82,10 @@ func TestFamilyProblems(t *testing.T) {
 				t.Fatalf("the file lacks %q", row.old)
 			}
 			text := strings.Replace(row.file, row.old, row.new, 1)
-			_, problems := Parse("c.yaml", []byte(text))
+			_, problems := parseAndFollow(t, []byte(text))
 			if diff := cmp.Diff(row.want, render(problems)); diff != "" {
 				t.Errorf("problems (-want +got):\n%s", diff)
 			}
-			hintsPass(t, row.name, text)
 		})
 	}
 }

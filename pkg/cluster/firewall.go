@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 )
@@ -75,7 +76,7 @@ func (v *validator) firewall() {
 	if f.Mode == FirewallOff {
 		for key, n := range map[string]int{".allow": len(f.Allow), ".apiServerFrom": len(f.APIServerFrom), ".trusted": len(f.Trusted), ".metadata": len(f.Metadata)} {
 			if n > 0 {
-				v.errorf(at+key, "remove it, or set mode: on", "cannot be set when the firewall mode is off")
+				v.errorf(at+key, `remove it, or set spec.network.firewall.mode: "on"`, "cannot be set when the firewall mode is off")
 			}
 		}
 		return
@@ -83,7 +84,7 @@ func (v *validator) firewall() {
 	v.sources(at+".trusted", f.Trusted)
 	for i, p := range f.Trusted {
 		if p.IsValid() && p.Bits() == 0 {
-			v.errorf(index(at+".trusted", i), "set mode: off, or list your servers' ranges", "%s matches every address, which effectively disables the firewall", p)
+			v.errorf(index(at+".trusted", i), "remove it, or use your servers' ranges; mode: off disables the firewall", "%s matches every address, which effectively disables the firewall", p)
 		}
 	}
 	v.sources(at+".apiServerFrom", f.APIServerFrom)
@@ -111,7 +112,7 @@ func (v *validator) opening(path string, o Opening, guarded []PortRange) {
 		return
 	}
 	if o.Through != 0 && o.Through < o.Port {
-		v.errorf(path+".through", "use the last port of the range", "%d is lower than the first port, %d", o.Through, o.Port)
+		v.errorf(path+".through", fmt.Sprintf("remove it, or set %s.port: %d and use %d", path, o.Through, o.Port), "%d is lower than the first port, %d", o.Through, o.Port)
 		return
 	}
 	next := int(o.Port) // the first port that no range has yet
@@ -123,5 +124,12 @@ func (v *validator) opening(path string, o Opening, guarded []PortRange) {
 	if next > int(o.Last()) {
 		return
 	}
-	v.errorf(path+".port", "the protected ports are 6443, 10250, 2379 to 2381, the ports in spec.ports, and 30000 to 32767", "port %d is not protected by the firewall, so it needs no rule", next)
+	hint := "remove " + path
+	if next > int(o.Port) {
+		hint = fmt.Sprintf("set %s.through: %d", path, next-1)
+		if v.values[path+".port"] == v.values[path+".through"] { // written as FIRST-LAST
+			hint = fmt.Sprintf("use %d-%d", o.Port, next-1)
+		}
+	}
+	v.errorf(path+".port", hint+"; the protected ports are 6443, 10250, 2379 to 2381, the ports in spec.ports, and 30000 to 32767", "port %d is not protected by the firewall, so it needs no rule", next)
 }

@@ -1,6 +1,9 @@
 package cluster
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // Flannel configures the flannel pod network. Cannot be changed after the cluster has formed.
 type Flannel struct {
@@ -31,10 +34,10 @@ func (v *validator) flannel() {
 		smallest = 1280 + header
 	}
 	if mtu := n.Flannel.MTU; mtu != 0 && (mtu < smallest || mtu > largest) {
-		v.errorf(at+".mtu", "use the MTU of the network between the servers, such as 1450", "%d is out of range: must be between %d and %d", mtu, smallest, largest)
+		v.errorf(at+".mtu", fmt.Sprintf("use %d, or remove it to use the MTU of the servers' interface", min(max(mtu, smallest), largest)), "%d is out of range: must be between %d and %d", mtu, smallest, largest)
 	}
 	if user := v.Spec.portUser(n.Flannel.Port); user != "" {
-		v.errorf(at+".port", "use a port above 1023 that is free on every server; the default is 8472", "port %d is used by %s", n.Flannel.Port, user)
+		v.errorf(at+".port", fmt.Sprintf("use %d, or another port above 1023 that is free on every server", v.Spec.sparePort(flannelPort)), "port %d is used by %s", n.Flannel.Port, user)
 	}
 }
 

@@ -1,279 +1,302 @@
 package cluster
 
 import (
+	"crypto/sha256"
 	"fmt"
-	"net/netip"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
-	"gopkg.in/yaml.v3"
+	"pgregory.net/rapid"
 )
 
-// TestHintsPass does what each hint says, and checks again: the problem is gone, and
-// none comes in its place.
-func TestHintsPass(t *testing.T) {
-	for _, row := range problemRows() {
-		t.Run(row.name, func(t *testing.T) { hintsPass(t, row.name, strings.Replace(row.file, row.old, row.new, 1)) })
-	}
+// maxSteps bounds the length of a chain of hints.
+const maxSteps = 40
+
+// A follower checks the properties of hints: every alternative of every hint removes its problem,
+// and every chain of hints ends without returning to an earlier file.
+type follower struct {
+	t       rapid.TB
+	parse   func(file string) []Problem
+	parsed  map[string][]Problem
+	settled map[string]bool // every chain from these files ends
 }
 
-func TestHintForBareStaticAddress(t *testing.T) {
-	text := strings.Replace(staticFile, "{address: 10.99.14.9/31, gateway: 10.99.14.8}", "10.99.14.9", 1)
-	_, problems := Parse("c.yaml", []byte(text))
-	if want := "(use 10.99.14.9/24,"; !strings.Contains(fmt.Sprint(problems), want) {
-		t.Errorf("got %v, want the hint %s", problems, want)
-	}
+func newFollower(t rapid.TB, parse func(string) []Problem) *follower {
+	return &follower{t, parse, map[string][]Problem{}, map[string]bool{}}
 }
 
-// hintsPass follows the hints about a text. What a hint says in words alone stands in
-// followed.
-func hintsPass(t *testing.T, name, text string) {
-	t.Helper()
-	if changes, ok := followed[name]; ok {
-		for i := 0; i+1 < len(changes); i += 2 {
-			if !strings.Contains(text, changes[i]) {
-				t.Fatalf("%q is not in\n%s", changes[i], text)
-			}
-			text = strings.Replace(text, changes[i], changes[i+1], 1)
-		}
-		if _, problems := Parse("c.yaml", []byte(text)); Err(problems) != nil && changes != nil { // nil: it takes more than this file
-			t.Error(Err(problems))
-		}
+func (f *follower) problems(file string) []Problem {
+	if _, ok := f.parsed[file]; !ok {
+		f.parsed[file] = f.parse(file)
+	}
+	return f.parsed[file]
+}
+
+// follow tries the hints of all problems in the first file of a chain, and then those of each first error.
+func (f *follower) follow(file string, chain ...string) {
+	if f.settled[file] {
 		return
 	}
-	for range 20 {
-		_, problems := Parse("c.yaml", []byte(text))
-		errs := errorsOf(problems)
-		if len(errs) == 0 {
-			return
-		}
-		next := follow(text, errs)
-		if next == "" {
-			t.Fatalf("no hint that was followed helps:\n%s", strings.Join(render(errs), "\n"))
-		}
-		text = next
+	problems := f.problems(file)
+	f.checkPaths(problems)
+	// A key that is given twice comes first: correcting one copy would reveal the other.
+	tried := slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool {
+		return slices.ContainsFunc(problems, func(q Problem) bool {
+			return q != p && q.Path == p.Path && isDuplicateKey(q) && !isDuplicateKey(p)
+		})
+	})
+	if errs := errorsOf(tried); len(chain) > 0 {
+		tried = errs[:min(len(errs), 1)]
 	}
-	t.Error("the hints come to no end")
+	for _, p := range tried {
+		remedies := remediesOf(p)
+		if len(remedies) == 0 && p.Severity == SeverityError { // a warning may only give advice
+			remedies = f.knownToUser(p)
+		}
+		for _, r := range remedies {
+			step := fmt.Sprintf("%s\n    followed: %s", p, r.text)
+			next, err := r.apply(file)
+			switch trail := strings.Join(append(everyOther(chain), step), "\n  "); {
+			case err != nil:
+				f.t.Errorf("the hint cannot be followed: %v\n  %s", err, trail)
+			case occurrences(f.problems(next), p) >= occurrences(problems, p) && len(f.problems(next)) >= len(problems):
+				f.t.Errorf("the problem remains:\n  %s", trail)
+			case slices.Contains(chain, next) || len(chain) > 2*maxSteps:
+				f.t.Errorf("the hints lead in a circle:\n  %s", trail)
+			default:
+				f.follow(next, append(slices.Clone(chain), file, step)...)
+			}
+		}
+	}
+	f.settled[file] = true
+}
+
+func isDuplicateKey(p Problem) bool { return strings.HasPrefix(p.Message, "duplicate key") }
+
+// everyOther returns the steps of a chain, in which files and steps alternate.
+func everyOther(chain []string) (steps []string) {
+	for pair := range slices.Chunk(chain, 2) {
+		steps = append(steps, pair[1])
+	}
+	return steps
 }
 
 func errorsOf(problems []Problem) []Problem {
 	return slices.DeleteFunc(slices.Clone(problems), func(p Problem) bool { return p.Severity != SeverityError })
 }
 
-// follow does what one of the hints says, so that its problem is gone and no other has come.
-func follow(text string, errs []Problem) string {
-	for _, p := range errs {
-		for _, edit := range understood(p) {
-			var root yaml.Node
-			if yaml.Unmarshal([]byte(text), &root) != nil || !edit(root.Content[0]) {
-				continue
-			}
-			changed, err := yaml.Marshal(&root)
-			if err != nil {
-				continue
-			}
-			_, problems := Parse("c.yaml", changed)
-			known := func(q Problem) bool {
-				return slices.ContainsFunc(errs, func(e Problem) bool { return e.Path == q.Path && e.Message == q.Message })
-			}
-			if left := errorsOf(problems); len(left) < len(errs) && !slices.ContainsFunc(left, func(q Problem) bool { return !known(q) }) {
-				return string(changed)
+var positions = regexp.MustCompile(`\[\d+\]|line \d+`)
+
+// occurrences ignores positions, which an edit may shift.
+func occurrences(problems []Problem, p Problem) (n int) {
+	identity := func(p Problem) string { return positions.ReplaceAllString(p.Path+" "+p.Message, "#") }
+	for _, q := range problems {
+		if q.Severity == p.Severity && identity(q) == identity(p) {
+			n++
+		}
+	}
+	return n
+}
+
+func (f *follower) checkPaths(problems []Problem) {
+	for _, p := range problems {
+		for _, path := range namedPath.FindAllString(p.Hint, -1) {
+			if !isKeyPath(path) && !isKeyPath("spec."+path) && !strings.HasPrefix(path, "kubernetes.io") {
+				f.t.Errorf("the hint names %s, which is not a key: %s", path, p)
 			}
 		}
 	}
-	return ""
 }
 
-var (
-	said    = regexp.MustCompile("(?:such as|for example|allowed:|did you mean|take|use|add|set|or|,|:) +")
-	ends    = regexp.MustCompile(`, or |; |, which|\? |\?$|, in quotes| is | for | or |, |$`)
-	length  = regexp.MustCompile(`^a /([0-9]+)$`)
-	instead = regexp.MustCompile(`^set ([a-zA-Z.]+) to a range .* such as (.+)$`)
-	pair    = regexp.MustCompile(`^([A-Za-z0-9.]+): (.+)$`)
-)
+// notEdits are the kinds of hints that do not spell out an edit of the file. The test follows
+// those for which userValues has what the user would know.
+var notEdits = regexp.MustCompile(strings.Join([]string{
+	// A value that only the user, a command or another file has.
+	`^use the [\w -]+'s own |^add the server's own|^use the project's ID|^use addresses that do not overlap`,
+	"^(compute it|generate one) with `|`bootstrap status -o json`|`userdata inviter`|age-keygen|\\.pub file|^paste the|cert-authority",
+	// A command, or another input than an operator's cluster file.
+	"`userdata (lock|render|init NAME|show)\\b|^render the user-data again",
+	// The contents of included files and manifests.
+	`^use url and sha256|^use a path relative|^user-data has a size limit|^write only the password|CERTIFICATE blocks|openssl x509|^copy each certificate`,
+	`^render templates|^give every object|^add Kubernetes objects|^add the toleration|^list each key`,
+	// Text that is not YAML, or not the YAML that was meant. followTextHints follows these.
+	"^save (it|the file) as|^check (the|brackets)|^delete the character|^close the|^indent with|must be quoted$|^replace it with|^remove (this `---`|the lines with)|^repeat the value|^use the form",
+	// A file that is too large.
+	`^shorten the|^keep only the|^split the servers|servers (per rule, )?by tag|^use CIDRs instead`,
+}, "|"))
 
-// understood are the ways to understand a hint: what it has behind use, for example and their
-// like, as a value, as the name of the key, or as a key with its value somewhere.
-func understood(p Problem) (all []func(*yaml.Node) bool) {
-	if regexp.MustCompile("^(remove|keep one)|remove it|remove the key").MatchString(p.Hint) {
-		all = append(all, func(root *yaml.Node) bool { return put(root, p.Path, nil) })
+// userValues are values by the end of their path. A # stands for a number that is new for each path.
+var userValues = [][2]string{
+	{`\.id$|electors|hardware`, "HEX32"}, {`agent\.sha256$`, "{amd64: HEX64}"}, {`sha256`, "HEX64"}, {`join\.ca$`, "sha256:HEX64"},
+	{`inviters`, "XhwvM84R6wFgWn8U2RQfwKwGoPTDC/JQQ6H6rx0419U="}, {`recipients\[`, ownRecipient}, {`authorizedKeys`, ownSSHKey},
+	{`\.project$`, "93125c2a"}, {`\.mac$`, `"52:54:00:00:01:#"`}, {`match\.hostname$`, "server#"},
+	{`addresses\[\d+\]\.address$`, "10.77.#.1/24"}, {`\.static\[\d+\]$|match\.address$|peerIPs\[\d+\]$`, "10.78.0.#"},
+	{`kubernetes\.endpoint$`, "api.corp.net:6443"}, {`(https?|url|webhook|endpoint|issuer|(urls|mirrors)\[\d+\])$`, "https://host#.corp.net"},
+}
+
+func (f *follower) knownToUser(p Problem) []remedy {
+	if p.Hint != "" && !notEdits.MatchString(p.Hint) || p.Hint == "" && !strings.Contains(p.Message, "not shown") {
+		f.t.Errorf("the hint is not an edit that a user can make: %s", p)
 	}
-	if m := instead.FindStringSubmatch(p.Hint); m != nil {
-		var v yaml.Node
-		if yaml.Unmarshal([]byte(m[2]), &v) == nil {
-			all = append(all, func(root *yaml.Node) bool { return put(root, "spec."+m[1], v.Content[0]) })
+	for _, known := range userValues {
+		if regexp.MustCompile(known[0]).MatchString(p.Path) && !strings.Contains(p.Hint, "`userdata lock`") {
+			hash := sha256.Sum256([]byte(p.Path))
+			text := strings.NewReplacer("HEX32", fmt.Sprintf("%x", hash[:16]), "HEX64", fmt.Sprintf("%x", hash), "#", fmt.Sprint(10+hash[0]%90)).Replace(known[1])
+			value, _ := literal(text)
+			return []remedy{{"the user's " + text, []change{replaceValue(p, value)}}}
 		}
 	}
-	for _, at := range said.FindAllStringIndex(" "+p.Hint, -1) {
-		rest := (" " + p.Hint)[at[1]:]
-		for _, end := range ends.FindAllStringIndex(rest, -1) {
-			word := strings.Trim(rest[:end[0]], "`")
-			var n yaml.Node
-			if word == "" || yaml.Unmarshal([]byte(word), &n) != nil || len(n.Content) == 0 {
-				continue
-			}
-			value := n.Content[0]
-			all = append(all, func(root *yaml.Node) bool { return put(root, p.Path, value) })
-			all = append(all, func(root *yaml.Node) bool { return rename(root, p.Path, word) })
-			if m := length.FindStringSubmatch(word); m != nil {
-				all = append(all, func(root *yaml.Node) bool { return resize(root, p.Path, m[1]) })
-			}
-			if m := pair.FindStringSubmatch(word); m != nil {
-				var v yaml.Node
-				if yaml.Unmarshal([]byte(m[2]), &v) == nil && len(v.Content) > 0 {
-					for _, base := range []string{parent(p.Path), p.Path, "spec", ""} {
-						all = append(all, func(root *yaml.Node) bool { return put(root, join(base, m[1]), v.Content[0]) })
-					}
-				}
-			}
-		}
-	}
-	return all
+	return nil
 }
 
-// step finds the node at the next step of a path in its parent.
-func step(n *yaml.Node, path string) (i int, rest string) {
-	if m := regexp.MustCompile(`^\[([0-9]+)\]\.?`).FindStringSubmatch(path); m != nil && n.Kind == yaml.SequenceNode {
-		i, _ = strconv.Atoi(m[1])
-		return i, path[len(m[0]):]
-	}
-	if n.Kind == yaml.MappingNode {
-		for i := 0; i < len(n.Content); i += 2 {
-			if rest, ok := strings.CutPrefix(path, n.Content[i].Value); ok && (rest == "" || strings.ContainsAny(rest[:1], ".[")) {
-				return i + 1, strings.TrimPrefix(rest, ".")
-			}
-		}
-	}
-	return -1, path
+// parseAndFollow is Parse for the tables of other tests, whose files are part of the corpus.
+func parseAndFollow(t *testing.T, data []byte) (Cluster, []Problem) {
+	t.Helper()
+	return parseBesideAndFollow(t, data, Beside{})
 }
 
-// put sets the value at a path, making what is missing above it, or removes it.
-func put(n *yaml.Node, path string, value *yaml.Node) bool {
-	i, rest := step(n, path)
-	switch {
-	case i >= len(n.Content):
-		return false
-	case i < 0 && value != nil && n.Kind == yaml.MappingNode && !strings.Contains(path, "["):
-		key, rest, deeper := strings.Cut(path, ".")
-		child := value
-		if deeper {
-			child = &yaml.Node{Kind: yaml.MappingNode}
-			if !put(child, rest, value) {
-				return false
+func parseBesideAndFollow(t *testing.T, data []byte, beside Beside) (Cluster, []Problem) {
+	t.Helper()
+	c, problems := ParseBeside("c.yaml", data, beside)
+	if !slices.ContainsFunc(errorsOf(problems), func(p Problem) bool { return p.Path == "" }) {
+		newFollower(t, func(file string) []Problem {
+			_, problems := ParseBeside("c.yaml", []byte(file), beside)
+			return problems
+		}).follow(string(data))
+	}
+	return c, problems
+}
+
+// check is `userdata check` after `userdata lock`, with the files of besideFiles.
+func check(file string) []Problem {
+	beside := Beside{Read: readBeside}
+	c, problems := ParseBeside("c.yaml", []byte(file), beside)
+	if !slices.ContainsFunc(errorsOf(problems), func(p Problem) bool { return strings.HasPrefix(p.Hint, "run `userdata lock`") }) {
+		return problems
+	}
+	beside.Lock = &Lock{}
+	for _, a := range c.Spec.Wanted() {
+		beside.Lock.Artifacts = append(beside.Lock.Artifacts, Pin{Name: a.Name, Version: a.Version, URLs: a.URLs, AMD64: Digest{sum, 42}, ARM64: Digest{sum, 42}})
+	}
+	_, problems = ParseBeside("c.yaml", []byte(file), beside)
+	return problems
+}
+
+// TestEveryErrorHasAHintThatWorks fails for an error in the source that no file here causes.
+// Add a line to testdata/mistakes.txt for it.
+func TestEveryErrorHasAHintThatWorks(t *testing.T) {
+	reached := map[string]bool{}
+	onProblem = func(p Problem) {
+		callers := make([]uintptr, 6)
+		for frames := runtime.CallersFrames(callers[:runtime.Callers(2, callers)]); p.Severity == SeverityError; {
+			frame, more := frames.Next()
+			if reached[fmt.Sprintf("%s:%d", filepath.Base(frame.File), frame.Line)] = true; !more {
+				break
 			}
 		}
-		n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, child)
-		return true
-	case i < 0:
-		return false
-	case rest != "":
-		if c := n.Content[i]; c.Kind == yaml.ScalarNode && c.Tag == "!!null" {
-			n.Content[i] = &yaml.Node{Kind: yaml.MappingNode}
+	}
+	defer func() { onProblem = nil }()
+
+	f := newFollower(t, check)
+	for _, row := range problemRows() {
+		if file := strings.Replace(row.file, row.old, row.new, 1); row.name != "second document" {
+			f.follow(file)
 		}
-		return put(n.Content[i], rest, value)
-	case value != nil:
-		n.Content[i] = value
-	case n.Kind == yaml.MappingNode:
-		n.Content = slices.Delete(n.Content, i-1, i+1)
-	default:
-		n.Content = slices.Delete(n.Content, i, i+1)
 	}
-	return true
+	for _, m := range mistakes(t) {
+		errs := errorsOf(f.problems(m.file))
+		if len(errs) == 0 || !strings.HasPrefix(errs[0].Hint, m.hint) {
+			t.Errorf("%s\ngot %v, want an error with the hint %q", m.line, errs, m.hint)
+		}
+		f.follow(m.file)
+	}
+	followOtherInputs(t)
+
+	for _, site := range errorSites(t) {
+		if !reached[site] {
+			t.Errorf("%s: no file in the corpus causes this error", site)
+		}
+	}
 }
 
-// rename gives the last key of a path another name.
-func rename(n *yaml.Node, path, name string) bool {
-	i, rest := step(n, path)
-	switch {
-	case i < 0 || i >= len(n.Content):
-		return false
-	case rest != "":
-		return rename(n.Content[i], rest, name)
-	case n.Kind == yaml.MappingNode:
-		n.Content[i-1].Value = name
-		return true
+// errorSites returns FILE:LINE for each call that reports an error.
+func errorSites(t *testing.T) (sites []string) {
+	reporters := []string{"errorf", "failf", "missing", "refuse", "add", "report", "fail", "limit", "only"}
+	names, _ := filepath.Glob("*.go")
+	files := token.NewFileSet()
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
+		file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ast.Inspect(file, func(n ast.Node) bool {
+			call, ok := n.(*ast.CallExpr)
+			if !ok || len(call.Args) < 2 {
+				return true
+			}
+			callee, _ := call.Fun.(*ast.Ident)
+			if method, ok := call.Fun.(*ast.SelectorExpr); ok {
+				callee = method.Sel
+			}
+			if callee == nil || !slices.Contains(reporters, callee.Name) || callee.Name == "add" && fmt.Sprint(call.Args[0]) != "SeverityError" {
+				return true
+			}
+			// Without a hint, it is an internal error or one that is only counted.
+			hint := call.Args[map[string]int{"add": 2, "refuse": 1}[callee.Name]+1]
+			_, forwarded := hint.(*ast.SelectorExpr) // the hint of another problem
+			if text, ok := hint.(*ast.BasicLit); !forwarded && (!ok || text.Value != `""`) {
+				sites = append(sites, fmt.Sprintf("%s:%d", name, files.Position(call.Lparen).Line))
+			}
+			return true
+		})
 	}
-	return false
+	if len(sites) < 200 {
+		t.Fatalf("found only %d calls that report an error", len(sites))
+	}
+	return sites
 }
 
-// resize gives the range at a path another length.
-func resize(n *yaml.Node, path, bits string) bool {
-	i, rest := step(n, path)
-	if i < 0 || i >= len(n.Content) {
-		return false
-	} else if rest != "" {
-		return resize(n.Content[i], rest, bits)
-	}
-	a, err := netip.ParsePrefix(n.Content[i].Value)
-	p, no := netip.ParsePrefix(fmt.Sprintf("%s/%s", a.Addr(), bits))
-	n.Content[i].Value = p.Masked().String()
-	return err == nil && no == nil
+// TestHintsForMutatedFiles makes the mistakes that people make, in files that use most keys.
+func TestHintsForMutatedFiles(t *testing.T) {
+	files := validFiles(t)
+	rapid.Check(t, func(t *rapid.T) {
+		f := newFollower(t, check)
+		for range 25 {
+			file := rapid.SampledFrom(files).Draw(t, "file")
+			for range rapid.IntRange(1, 2).Draw(t, "mistakes") {
+				file = mutate(t, file)
+			}
+			if !slices.ContainsFunc(f.problems(file), func(p Problem) bool { return p.Path == "" }) {
+				f.follow(file)
+			}
+		}
+	})
 }
 
-// followed are hints in words: what a person changes who follows them.
-var followed = map[string][]string{
-	"unknown key beside the right one":         {"expect: 2\n    expct: 5", "expect: 3"},
-	"unknown key far from any":                 {"\n  flavour: 3", ""},
-	"key of another place":                     {"  controlPlanes: 3\n  discovery:", "  discovery:"},
-	"artefacts without a lock":                 nil, // `userdata lock` makes it: cmd/userdata
-	"artefacts":                                nil,
-	"mirrors and images":                       nil,
-	"second document":                          {"---\napiVersion: muster/v1alpha1\n", ""},
-	"name is a truth value":                    {"name: false", `name: "off"`},
-	"tab":                                      {"\tid:", "  id:"},
-	"wrong type, number as text":               {`"5"`, "5"},
-	"wrong type, text as number":               {"three", "3"},
-	"wrong type, mapping":                      {"metadata: k8s-bgp", "metadata: {name: k8s-bgp}"},
-	"wrong type, scalar":                       {"[v1.36.3]", "v1.36.3"},
-	"no value":                                 {"version:", "version: v1.36.3"},
-	"anchor":                                   {"&p packet", "packet"},
-	"id":                                       {"5B0C", "0f1e2d3c4b5a69788796a5b4c3d2e1f0"},
-	"expect too small":                         {"expect: 2", "expect: 3"},
-	"expect zero":                              {"expect: 0", "expect: 1000", "controlPlanes: 3", "controlPlanes: 3"},
-	"two control planes":                       {"controlPlanes: 2", "controlPlanes: 3"},
-	"eligible too few":                         {"[a, a]", "[a, b, c]"},
-	"two entries for one server":               {`"52:54:00:ab:00:01"`, `"52:54:00:ab:00:02"`},
-	"eligible that are no nodes":               {"CP1, cp_2", "cp2"},
-	"electors":                                 {"12ab, ", "", ", 5b0c6d1f9e2a47b88c3d4e5f60718293]", "]"},
-	"join":                                     {"sha256:E3B0, token: x", "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"},
-	"a server is replaced too early":           {"after: 5s", "after: 1m"},
-	"deadline":                                 {"deadline: 1s", "deadline: 10s"},
-	"discovery addresses":                      {"10.99.14.9/31, 127.0.0.1, 10.99.14.11, 10.99.14.11, cp1", "10.99.14.9, 10.99.14.11"},
-	"agent without sha256":                     {`b_ARCH"]`, `b_ARCH"], sha256: {amd64: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855}`},
-	"agent":                                    {"u:p@a.example/ARCH", "a.example/ARCH", "/$(id)", "/%24ARCH", "a.example/b\", a.example/b", "a.example/b_ARCH\"", "{amd64: abc,", "{", ", mips: 0000000000000000000000000000000000000000000000000000000000000000", ""},
-	"version too new":                          {"v1.38.0", "v1.37.0"},
-	"families of pods and Services":            {", \"fd00::/40\"", "", "Cluster_Local", "cluster.local"},
-	"endpoint absent":                          {"    podSubnets", "    endpoint: 147.75.194.92:6443\n    podSubnets"},
-	"ports":                                    {"7946", "9770", "31000", "9771", "9763", "9772"},
-	"port of flannel":                          {"gossip: 8472", "gossip: 9760"},
-	"port range":                               {"70000", "65535"},
-	"overlay, the same for all":                {"id: x, hostname: a, addresses: [{address: 10.0.0.1/31}]", "tags: [x]"},
-	"static, too few":                          nil, // it takes a description of the other server
-	"static, public only":                      {", public: true", ""},
-	"static, neighbours":                       {"customerAS: 0, peerAS: -1, peerIPs: [169.254.255.1, fe80::1]", "customerAS: 65000, peerAS: 4294967295, peerIPs: [169.254.255.1]"},
-	"static, duplicates":                       {"id: one\n      hostname: cp1\n      addresses: [{address: 10.99.14.9/31}]", "id: two\n      hostname: cp2\n      addresses: [{address: 10.99.14.11/31}]"},
-	"EIP twice":                                {"      - {address: 147.75.194.92/32, on: control-planes}\n", ""},
-	"kube-vip too old":                         {"v0.8.10", "v1.2.0"},
-	"kube-vip of no release":                   {":latest", ":v1.2.3"},
-	"two sessions with one router":             {"peerIPs: [169.254.255.2]}", "peerIPs: [169.254.255.3]}"},
-	"pools, wrong":                             {"Kube_System", "kube-system", "pub_ic", "public", "40.9/29, 169.254.255.0/24, 11.0.0.0/8", "40.8/29, 11.0.0.0/12", "addresses: []", "addresses: [147.75.41.8/29]", "{name: a, addresses: [fe80::/64]}", "{name: b, addresses: [2604:1380:1::/64]}"},
-	"pools overlap":                            {"172.16.1.0/24, 192.168.0.0/24", "147.75.1.0/24", "147.75.194.92/31, 10.99.14.8/29", "147.75.195.92/31", "147.75.194.93/32", "147.75.195.94/32"},
-	"pools and the subnets of servers":         {"10.99.14.9/32]", "147.75.194.9/32]"},
-	"pools without a neighbour of the family":  {", 2604:1380:1::/64", ""},
-	"services without any neighbour":           {"services: metallb}\n    loadBalancer: {pools: [{name: a, addresses: [147.75.40.8/29]}]}", "services: none}"},
-	"EIP without a neighbour of the family":    {"      bgpNeighbors:", "      bgpNeighbors:\n        - {customerAS: 65000, peerAS: 65530, peerIPs: ['fd00::1']}"},
-	"pod range too wide":                       {"172.0.0.0/7", "172.0.0.0/8"},
-	"IPv6 alone, of IPv4 servers":              {"podSubnets: ['fd01::/64']\n    serviceSubnets: ['fd98::/108']", ""},
-	"IPv6 first, of IPv4 servers":              {"['fd01::/64', 10.1.0.0/16]", "[10.1.0.0/16, 'fd01::/64']", "['fd98::/108', 10.152.183.0/24]", "[10.152.183.0/24, 'fd98::/108']"},
-	"IPv6 servers, default ranges":             {"10.99.14.11", "'fd66::b'", "[172.16.0.0/12]", "['fd01::/64']", "[192.168.0.0/16]", "['fd98::/108']"},
-	"static, no address of the first family":   {"podSubnets: ['fd01::/64']\n    serviceSubnets: ['fd98::/108']", ""},
-	"static, no address of the second family":  {", 'fd01::/64'", "", ", 'fd98::/108'", ""},
-	"static, an endpoint that it cannot reach": {"[2604:1380::1]", "147.75.194.92"},
-	"firewall that trusts everybody":           {"{trusted: [0.0.0.0/0]}", "{mode: off}"},
-	"firewall opens what is not guarded":       {"port: 22,", "port: 6443,", "32768", "32767"},
-	"firewall opens backwards, to nobody":      {"30400", "30444", "{port: 30443}", "{port: 30443, from: [0.0.0.0/0]}"},
-	"empty file":                               nil,
+func TestDuplicateNamesTheElementAsWritten(t *testing.T) {
+	problems := check(edited(t, `K.certSANs: ["a.net,b.net", c.net, c.net]`))
+	if want := `certSANs[2]: "c.net" is listed twice, first as element 1 `; !strings.Contains(fmt.Sprint(problems), want) {
+		t.Errorf("got %v, want %s", problems, want)
+	}
+}
+
+func TestHintsRepeatNoSecret(t *testing.T) {
+	for _, line := range []string{
+		`proxy.https: "proxy://u:SESAME@proxy.corp.net:3128/a"`, `proxy.https: "http://u:SESAME/a#@proxy.corp.net"`, `proxy.https: ["http://u:SESAME@a.net"]`,
+		`report.webhook: hooks.corp.net/SESAME`, `agent.urls: ["https://u:SESAME@a.net/b?SESAME"]`, `addons: [{name: a, url: "https://a.net/b?SESAME"}]`,
+		`registries: [{name: "u:SESAME@a.net", mirrors: ["https://u:SESAME@b.net"], username: "u:SESAME", password: a}]`,
+		`registries: [{name: a.net, username: u, password: [SESAME]}]`, `registries: [{name: a.net, username: ["u:SESAME"]}]`, `join.invitation: [SESAME]`,
+	} {
+		problems := check(edited(t, line))
+		if Err(problems) == nil || slices.ContainsFunc(problems, func(p Problem) bool { return strings.Contains(strings.ToUpper(p.Hint), "SESAME") }) {
+			t.Errorf("%s: %v", line, problems)
+		}
+	}
 }

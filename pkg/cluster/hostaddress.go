@@ -59,7 +59,7 @@ func (v *validator) hostAddresses(known knownServers) {
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
 		if a := e.Address.Addr(); a.IsLinkLocalUnicast() {
-			v.failf(index("spec.network.elasticIPs", i)+".address", "use an address that the routers route to the servers", "%s is a link-local address, which routers do not forward", a)
+			v.failf(index("spec.network.elasticIPs", i)+".address", v.withoutElasticIP(index(elasticIPsKey, i)+".address", e.Address)+", or use an address that the routers route to the servers", "%s is a link-local address, which routers do not forward", a)
 		}
 	}
 	for i, d := range v.Spec.Discovery {
@@ -108,7 +108,7 @@ func (v *validator) serverAddress(at string, a StaticAddress, isNode bool, reser
 		}
 		v.failf(at+".address", fmt.Sprintf("use the server's own address, such as %s/%d; also check the prefix length", example, subnet.Bits()), "%s is %s, so it cannot be the address of a server", addr, why)
 	} else if isNode && addr.IsLinkLocalUnicast() {
-		v.failf(at+".address", "remove "+at+", or use an address from a private range", "%s is a link-local address, which Kubernetes rejects as a node address", addr)
+		v.failf(at+".address", "use the server's own private address, or list that address first", "%s is a link-local address, which Kubernetes rejects as a node address", addr)
 	}
 	why := notAHost(a.Gateway, reserved)
 	if a.Gateway.IsLoopback() {
@@ -135,18 +135,20 @@ func (v *validator) announcedHosts() {
 		}
 	}
 	sorted := slices.SortedFunc(maps.Keys(owners), netip.Addr.Compare)
-	check := func(report func(path, hint, format string, args ...any), path string, p netip.Prefix) {
+	check := func(report func(path, hint, format string, args ...any), path, remove string, p netip.Prefix) {
 		if taken := addressesIn(sorted, p); len(taken) > 0 {
-			report(path, "remove it, or use addresses that no server or router has", "%s includes %s, %s; announcing it would divert that host's traffic", p, taken[0], owners[taken[0]])
+			report(path, remove+", or use addresses that no server or router has", "%s includes %s, %s; announcing it would divert that host's traffic", p, taken[0], owners[taken[0]])
 		}
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
-		check(v.failf, index("spec.network.elasticIPs", i)+".address", e.Address)
+		at := index(elasticIPsKey, i) + ".address"
+		check(v.failf, at, v.withoutElasticIP(at, e.Address), e.Address)
 	}
 	for i, pool := range v.Spec.Network.LoadBalancer.Pools {
 		for j, p := range pool.Addresses {
 			// The pool works until a Service is assigned that address.
-			check(v.warnf, fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j), p)
+			at := fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j)
+			check(v.warnf, at, v.withoutPoolRange(at), p)
 		}
 	}
 }

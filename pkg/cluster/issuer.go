@@ -24,6 +24,9 @@ var issuerEndpoints = []struct {
 func issuerHint(address string) string {
 	u, err := url.Parse(address)
 	if err != nil || u.Host == "" {
+		u, err = url.Parse(nearURL(address, "https"))
+	}
+	if err != nil || u.Host == "" {
 		return "for example https://login.example.net"
 	}
 	issuer := url.URL{Scheme: "https", Host: u.Host, Path: u.Path}

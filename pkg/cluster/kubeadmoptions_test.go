@@ -57,7 +57,7 @@ func TestKubeadmOptions(t *testing.T) {
 		`oidc: {issuer: "https://login.example.net", clientID: a, ca: /etc/ca.crt}`:                                                      "error: oidc.ca: is not a valid PEM certificate",
 		`oidc: {issuer: "https://login.example.net", clientID: a, ca: "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"}`: "error: oidc.ca: is not a valid PEM certificate",
 	} {
-		c, problems := Parse("c.yaml", in(line))
+		c, problems := parseAndFollow(t, in(line))
 		var got []string
 		for _, p := range problems {
 			if path, ours := strings.CutPrefix(p.Path, "spec.kubernetes."); ours {

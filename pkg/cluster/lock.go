@@ -217,7 +217,7 @@ func (v *validator) take(pin Pin) {
 	for _, arch := range architectures {
 		own, sum := a.SHA256[arch], pin.For(arch).SHA256
 		if own != "" && sum != "" && own != sum {
-			v.errorf("spec.agent.sha256."+arch, "remove sha256 from the cluster file to use the lock file's pin", "the lock file pins %s", sum)
+			v.errorf("spec.agent.sha256."+arch, "remove it to use the lock file's pin", "the lock file pins %s", sum)
 		}
 		if sum = or(own, sum); sum != "" {
 			sums[arch] = sum

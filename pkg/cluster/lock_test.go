@@ -63,7 +63,7 @@ func TestLockFile(t *testing.T) {
 	if !strings.Contains(string(data), block) {
 		t.Errorf("no such block:\n%s\nin\n%s", block, data)
 	}
-	c, problems := ParseBeside("c.yaml", []byte(full), Beside{Lock: &back})
+	c, problems := parseBesideAndFollow(t, []byte(full), Beside{Lock: &back})
 	if len(problems) > 0 {
 		t.Fatal(problems)
 	}
@@ -98,13 +98,13 @@ func TestLockProblems(t *testing.T) {
 			"15:5: spec.artifacts: the lock file has no digest for containerd on arm64 (run `userdata lock` and review the changes)",
 		}},
 		{"two pins of the agent", strings.Replace(full, "_ARCH\"]}", "_ARCH\"], sha256: {amd64: "+strings.Repeat("a", 64)+"}}", 1), func(*Lock) {}, []string{
-			"13:75: spec.agent.sha256.amd64: the lock file pins " + sum + " (remove sha256 from the cluster file to use the lock file's pin)",
+			"13:75: spec.agent.sha256.amd64: the lock file pins " + sum + " (remove it to use the lock file's pin)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			lock := lockOf(t, row.file)
 			row.change(&lock)
-			_, problems := ParseBeside("c.yaml", []byte(row.file), Beside{Lock: &lock})
+			_, problems := parseBesideAndFollow(t, []byte(row.file), Beside{Lock: &lock})
 			if diff := cmp.Diff(row.want, render(problems)); diff != "" {
 				t.Errorf("problems (-want +got):\n%s", diff)
 			}
@@ -140,7 +140,7 @@ func TestLockFileProblems(t *testing.T) {
 			"1:1: this is a cluster file, not a lock file (create it with `userdata lock`)",
 		}},
 		{"a URL with a password", head + "- name: runc\n  urls: [http://u:p@m/r]\n  amd64: {sha256: " + sum + ", size: 1}\n", []string{
-			"5:10: artifacts[0].urls[0]: must not contain credentials, because user-data is not confidential (serve the file without authentication; its sha256 is verified)",
+			"5:10: artifacts[0].urls[0]: must not contain credentials, because user-data is not confidential (use http://m/r; serve the file without authentication, because its sha256 is verified)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

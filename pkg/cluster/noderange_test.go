@@ -14,7 +14,7 @@ func TestNodePrefixLengthErrors(t *testing.T) {
 		{"100.64.0.0/10", "ipv4: 28", "use 26,"},
 	} {
 		file := strings.Replace(string(in("nodePrefixLength: {"+row.length+"}")), "172.16.0.0/12", row.pods, 1)
-		_, problems := Parse("c.yaml", []byte(file))
+		_, problems := parseAndFollow(t, []byte(file))
 		if len(problems) != 1 || problems[0].Severity != SeverityError || !strings.HasPrefix(problems[0].Hint, row.hint) {
 			t.Errorf("%v: got %v", row, problems)
 		}

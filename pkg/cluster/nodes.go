@@ -72,7 +72,7 @@ func (v *validator) nodeRules() {
 		p := index(at, i)
 		v.nodeMatch(p+".match", r.Match)
 		if len(r.Labels) == 0 && len(r.Taints) == 0 && v.fine(p, p+".labels", p+".taints") {
-			v.errorf(p, "add labels: {rack: \"7\"}, or taints: [{key: gpu, effect: NoSchedule}]", "must set at least one label or taint")
+			v.errorf(p, "remove it, or give it labels or taints", "must set at least one label or taint")
 		}
 		for _, key := range sortedKeys(r.Labels) {
 			v.nodeLabel(p+".labels."+key, key, r.Labels[key])
@@ -92,7 +92,7 @@ func (v *validator) nodeRules() {
 }
 
 func (v *validator) nodeMatch(at string, m NodeMatch) {
-	const example = "for example match: {hostname: \"gpu-*\"}, {tag: gpu}, {role: worker} or {all: true}"
+	const example = "for example match: {all: true}, or {role: worker}, or {tag: gpu}, or {hostname: \"gpu-*\"}"
 	_, badPattern := path.Match(m.Hostname, "")
 	switch letter := foreign(m.Hostname); {
 	case m == NodeMatch{} && v.fine(at, at+".hostname", at+".tag", at+".role", at+".all"):
@@ -100,9 +100,9 @@ func (v *validator) nodeMatch(at string, m NodeMatch) {
 	case m.All && m != NodeMatch{All: true}:
 		v.errorf(at+".all", "remove it, or remove the other keys", "cannot be combined with other match keys")
 	case badPattern != nil:
-		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q is not a valid pattern", abbreviate(m.Hostname))
+		v.errorf(at+".hostname", use(nearPattern(m.Hostname), "for example gpu-* or node-[1-3]"), "%q is not a valid pattern", abbreviate(m.Hostname))
 	case letter != "":
-		v.errorf(at+".hostname", "for example gpu-* or node-[1-3]", "%q matches no server: node names cannot contain %q", abbreviate(m.Hostname), letter)
+		v.errorf(at+".hostname", use(nearPattern(m.Hostname), "for example gpu-* or node-[1-3]"), "%q matches no server: node names cannot contain %q", abbreviate(m.Hostname), letter)
 	}
 }
 
@@ -113,34 +113,34 @@ var kubeletLabels = []string{"kubernetes.io/hostname", "kubernetes.io/os", "kube
 const controlPlaneRole = "node-role.kubernetes.io/control-plane"
 
 func (v *validator) nodeLabel(at, key, value string) {
-	v.nodeKey(at, key)
+	v.nodeKey(at, key, "rename it to ")
 	switch {
 	case slices.Contains(kubeletLabels, key):
 		v.errorf(at, "remove it", "is set by the kubelet, which would overwrite your value")
 	case key == controlPlaneRole:
 		v.errorf(at, "remove it; spec.servers determines which servers become control planes", "is reserved for control plane nodes and is set by kubeadm")
 	case value != "" && !nodeWord.MatchString(value):
-		v.errorf(at, wordHint, "%q is not a valid label value", abbreviate(value))
+		v.errorf(at, use(nearWord(value), wordHint), "%q is not a valid label value", abbreviate(value))
 	}
 }
 
-const wordHint = "use at most 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit"
+const wordHint = "remove it, or use at most 63 letters, digits, hyphens, underscores and dots, starting and ending with a letter or digit"
 
 func (v *validator) nodeTaint(at string, t NodeTaint) {
-	v.nodeKey(at+".key", t.Key)
+	v.nodeKey(at+".key", t.Key, "use ")
 	prefix, _, _ := strings.Cut(t.Key, "/")
 	switch {
 	case t.Key == controlPlaneRole:
-		v.errorf(at+".key", "remove it; spec.servers.workloads determines whether control planes run workloads", "is reserved for the control plane taint")
+		v.errorf(at+".key", "remove "+at+"; spec.servers.workloads determines whether control planes run workloads", "is reserved for the control plane taint")
 	case prefix == "node.kubernetes.io" || prefix == "node.cloudprovider.kubernetes.io":
-		v.errorf(at+".key", "use a different key", "taint %s is managed by Kubernetes", abbreviate(t.Key))
+		v.errorf(at+".key", "remove "+at+", or use a different key", "taint %s is managed by Kubernetes", abbreviate(t.Key))
 	case t.Value != "" && !nodeWord.MatchString(t.Value):
-		v.errorf(at+".value", wordHint, "%q is not a valid taint value", abbreviate(t.Value))
+		v.errorf(at+".value", use(nearWord(t.Value), wordHint), "%q is not a valid taint value", abbreviate(t.Value))
 	}
 }
 
 // nodeKey checks the key of a label or taint: a name, and a domain before it or none.
-func (v *validator) nodeKey(at, key string) {
+func (v *validator) nodeKey(at, key, verb string) {
 	domain, name, prefixed := strings.Cut(key, "/")
 	if !prefixed {
 		domain, name = "", key
@@ -150,9 +150,9 @@ func (v *validator) nodeKey(at, key string) {
 		wrong = wrong || prefixed && !label.MatchString(part)
 	}
 	if domain == "muster.dev" {
-		v.errorf(at, "use a different prefix, or none", "the prefix %s is reserved for muster", domain)
+		v.errorf(at, verb+yamlWord(or(nearWord(name), "gpu"))+", or a key with a different prefix", "the prefix %s is reserved for muster", domain)
 	}
 	if wrong {
-		v.errorf(at, "for example gpu or example.net/gpu", "%q is not a valid key: must be at most 63 letters, digits, hyphens, underscores and dots, with an optional DNS subdomain prefix and slash", abbreviate(key))
+		v.errorf(at, verb+yamlWord(or(nearKey(key), "gpu")), "%q is not a valid key: must be at most 63 letters, digits, hyphens, underscores and dots, with an optional DNS subdomain prefix and slash", abbreviate(key))
 	}
 }

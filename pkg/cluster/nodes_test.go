@@ -31,7 +31,7 @@ func TestNodeRules(t *testing.T) {
 		`{match: {all: true}, taints: [{key: node.kubernetes.io/not-ready, effect: NoSchedule}]}`:                          "spec.kubernetes.nodes[0].taints[0].key: taint node.kubernetes.io/not-ready is managed by Kubernetes",
 		`{match: {role: control-plane}, taints: [{key: node-role.kubernetes.io/control-plane, effect: PreferNoSchedule}]}`: "spec.kubernetes.nodes[0].taints[0].key: is reserved for the control plane taint",
 	} {
-		c, problems := Parse("c.yaml", []byte(strings.Replace(good, "  kubernetes:\n", "  kubernetes:\n    nodes: ["+rule+"]\n", 1)))
+		c, problems := parseAndFollow(t, []byte(strings.Replace(good, "  kubernetes:\n", "  kubernetes:\n    nodes: ["+rule+"]\n", 1)))
 		var got []string
 		for _, p := range problems {
 			if p.Severity == SeverityError {
@@ -56,7 +56,7 @@ func TestNodeRules(t *testing.T) {
 // A taint of all nodes keeps CoreDNS away, too.
 func TestTaintOfAllNodes(t *testing.T) {
 	for effect, want := range map[string]int{"PreferNoSchedule": 0, "NoSchedule": 1, "NoExecute": 1} {
-		_, problems := Parse("c.yaml", in("nodes: [{match: {all: true}, taints: [{key: a, effect: "+effect+"}]}]"))
+		_, problems := parseAndFollow(t, in("nodes: [{match: {all: true}, taints: [{key: a, effect: "+effect+"}]}]"))
 		if len(problems) != want || want > 0 && (problems[0].Severity != SeverityWarning || !strings.Contains(problems[0].Message, "CoreDNS")) {
 			t.Errorf("%s: %v", effect, problems)
 		}

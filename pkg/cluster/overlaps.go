@@ -11,7 +11,7 @@ import (
 // overlapping range of each exclusive kind, so it gets one message per kind, not one per pair.
 func (v *validator) ranges() {
 	spans := append(v.spans(), v.called()...)
-	tree, remedies := newRangeTree(spans), remedies(v.Spec.Servers.Expect, spans)
+	tree, remedies := newRangeTree(spans), v.remedies(spans)
 	for _, kind := range exclusiveKinds(spans) {
 		first, reported := tree.first(kind.what), make([]bool, len(spans))
 		for i, a := range spans {
@@ -48,25 +48,42 @@ func (v *validator) overlap(at, other span, remedies map[span]string) {
 	if written, given := v.values[other.path]; given {
 		where = fmt.Sprintf("defined on line %d", written.line)
 	}
-	v.errorf(at.path, cmp.Or(remedies[at], remedies[other], "use addresses that do not overlap"), "%s overlaps %s, %s", at, other, where)
+	v.errorf(at.path, cmp.Or(remedies[at], remedies[other], v.separate(at, other)), "%s overlaps %s, %s", at, other, where)
 }
 
 // remedies says for each pod and Service range what to change it to if it overlaps another range.
-func remedies(nodes int, spans []span) map[span]string {
+func (v *validator) remedies(spans []span) map[span]string {
 	hints := map[span]string{}
-	for what, list := range map[string]string{podRange: "podSubnets", serviceRange: "serviceSubnets"} {
-		hint := "set kubernetes." + list + " to a range that does not overlap any other"
-		free, found := freeRange(what, nodes, spans)
-		example := hint + ", such as [" + free.String() + "]"
-		for _, s := range spans {
-			if s.what == what && found && s.prefix.Addr().Is4() {
-				hints[s] = example
-			} else if s.what == what {
-				hints[s] = hint
+	for _, what := range []string{podRange, serviceRange} {
+		for _, family := range []int{4, 6} {
+			hint := v.replaceRange(what, family, spans)
+			for _, s := range spans {
+				if s.what == what && familyOf(s.prefix.Addr()) == family {
+					hints[s] = hint
+				}
 			}
 		}
 	}
 	return hints
+}
+
+// separate is the hint for an overlap that no other pod or Service range can resolve.
+func (v *validator) separate(a, b span) string {
+	const otherwise = "use addresses that do not overlap"
+	if b.what == poolRange && a.what != poolRange || !a.announced() {
+		a, b = b, a
+	}
+	switch {
+	case a.what == poolRange:
+		return v.withoutPoolRange(a.path) + ", or " + otherwise
+	case a.what != elasticIP:
+		return otherwise
+	case b.what == elasticIP:
+		return "remove " + parent(a.path)
+	case b.path == endpointKey:
+		return "remove " + endpointKey + ".external, or remove " + parent(a.path) + " if something else provides that address"
+	}
+	return v.withoutElasticIP(a.path, a.prefix) + ", or " + otherwise
 }
 
 // rangeTree orders the prefixes of spans by containment: two prefixes overlap only if one

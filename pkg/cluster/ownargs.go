@@ -45,7 +45,7 @@ func featureArgs(k Kubernetes) []ownArgs {
 
 var controllerManagerArgs = []ownArgs{
 	{"cluster-cidr allocate-node-cidrs", "muster computes it from spec.kubernetes.podSubnets"},
-	{"node-cidr-mask-size node-cidr-mask-size-ipv4 node-cidr-mask-size-ipv6", "remove it; spec.kubernetes.nodePrefixLength sets the size of each node's range"},
+	{"node-cidr-mask-size node-cidr-mask-size-ipv4 node-cidr-mask-size-ipv6", "spec.kubernetes.nodePrefixLength sets the size of each node's range"},
 	{"service-cluster-ip-range", "set spec.kubernetes.serviceSubnets instead"},
 	{"cluster-name", "set metadata.name instead"},
 	{"flex-volume-plugin-dir", "muster sets it where required"},

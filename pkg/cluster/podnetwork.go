@@ -118,16 +118,16 @@ func (v *validator) podNetwork() {
 	if len(v.Spec.Network.Images()) == 0 {
 		return
 	}
-	const at, hint = "spec.network.podNetwork", "keep one of them: remove the add-on, or set podNetwork: none"
+	const at, hint = "spec.network.podNetwork", "remove it, or set spec.network.podNetwork: none"
 	if s := v.Spec.Network.BGP.Services; s == ServicesCalico && v.Spec.Network.PodNetwork == PodNetworkCalico {
-		v.errorf(at, "set services: builtin, or set podNetwork: none and install Calico yourself", "muster installs Calico with BGP disabled, but network.bgp.services is calico")
+		v.errorf(at, "set spec.network.bgp.services: builtin, or use none if you install Calico yourself", "muster installs Calico with BGP disabled, but network.bgp.services is calico")
 	} else if s == ServicesCalico || s == ServicesCilium {
-		v.warnf(at, "set podNetwork: none and install that pod network yourself, or set services: metallb", "network.bgp.services is %s, which announces Services only when it is also the pod network", s)
+		v.warnf(at, "use none if you install that pod network yourself, or set spec.network.bgp.services: metallb", "network.bgp.services is %s, which announces Services only when it is also the pod network", s)
 	}
 	for i, a := range v.Spec.Addons {
 		p := index("spec.addons", i)
 		if a.Name == PodNetworkAddon {
-			v.errorf(p+".name", "rename the add-on", "%s is reserved for the pod network that muster installs", a.Name)
+			v.errorf(p+".name", renamed(a.Name, i), "%s is reserved for the pod network that muster installs", a.Name)
 			continue
 		}
 		for _, text := range append(manifestImage.FindAllString(a.Inline, -1), a.Name, path.Base(a.URL), path.Base(a.File)) {

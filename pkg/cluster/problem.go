@@ -66,9 +66,10 @@ type place struct{ line, col int }
 type report struct {
 	file     string
 	problems []Problem
-	values   map[string]place // of a path's value
-	keys     map[string]place // of a path's key
-	broken   map[string]bool  // paths whose value was refused already
+	values   map[string]place  // of a path's value
+	keys     map[string]place  // of a path's key
+	broken   map[string]bool   // paths whose value was refused already
+	written  map[string]string // the user's path of each list element that spellings have moved
 
 	brokenInOrder []string // the keys of broken, sorted on demand
 	omitted       [2]tally // errors and warnings beyond maxProblems
@@ -121,6 +122,9 @@ func (r *report) missing(path, hint string) {
 	r.add(SeverityError, at, path, hint, "is missing")
 }
 
+// onProblem is set by the test that requires every error to be reached and its hint to work.
+var onProblem func(Problem)
+
 // add appends a problem unless path was refused already: what follows from a
 // value that could not be read is noise.
 func (r *report) add(s Severity, at place, path, hint, message string) {
@@ -134,6 +138,9 @@ func (r *report) add(s Severity, at place, path, hint, message string) {
 	r.problems = append(r.problems, Problem{
 		File: r.file, Line: at.line, Col: at.col, Path: path, Message: message, Hint: hint, Severity: s,
 	})
+	if onProblem != nil {
+		onProblem(r.problems[len(r.problems)-1])
+	}
 	if len(r.problems) > 4*maxProblems {
 		r.trim()
 	}

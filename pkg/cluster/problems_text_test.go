@@ -52,16 +52,16 @@ func TestProblemsOfText(t *testing.T) {
 			"6:19: not a text file: contains a NUL byte (save it as plain text; archives and Word or Excel documents are not supported)",
 		}},
 		{"controls", strings.Repeat("\x01", 99), []string{
-			"1:1: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:2: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:3: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:4: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:5: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:6: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:7: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:8: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:9: unexpected control character (U+0001) (remove it, and check that this is a text file)",
-			"1:10: unexpected control character (U+0001) (remove it, and check that this is a text file)",
+			"1:1: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:2: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:3: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:4: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:5: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:6: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:7: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:8: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:9: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
+			"1:10: unexpected control character (U+0001) (delete the character, and check that this is a text file)",
 		}},
 		{"10 MB", strings.Repeat("# comment\n", 1<<20), []string{
 			"1:1: the file exceeds the limit of 1048576 bytes (check that this is a cluster file; `userdata init NAME` creates one of about 5 KB)",
@@ -76,14 +76,14 @@ func TestProblemsOfText(t *testing.T) {
 			"18:259: nested more than 64 levels deep (check brackets and indentation)",
 		}},
 		{"a bomb of aliases", strings.Replace(good, "  network:", "    kubelet:\n      "+bomb+"  network:", 1), func() []string {
-			want := []string{"19:10: spec.kubernetes.kubelet.a: anchors and aliases are not supported (repeat the value instead)"}
+			want := []string{"19:10: spec.kubernetes.kubelet.a: anchors and aliases are not supported (remove &a; repeat the value wherever it is needed)"}
 			for c := 'b'; c <= 'z'; c++ {
-				want = append(want, fmt.Sprintf("%d:10: spec.kubernetes.kubelet.%c: anchors and aliases are not supported (repeat the value instead)", 19+c-'a', c))
+				want = append(want, fmt.Sprintf("%d:10: spec.kubernetes.kubelet.%c: anchors and aliases are not supported (remove &%[2]c; repeat the value wherever it is needed)", 19+c-'a', c))
 			}
 			return want
 		}()},
 		{"merge key", strings.Replace(good, "    controlPlanes: 3", "    controlPlanes: 3\n    <<: {quorum: safe}", 1), []string{
-			"11:5: spec.servers.<<: unknown key (repeat the values instead; anchors and merge keys are not supported)",
+			"11:5: spec.servers.<<: unknown key (remove it; repeat the values instead, because anchors and merge keys are not supported)",
 		}},
 		{"tab after a key", strings.Replace(good, "  servers:\n", "  servers:\n\t# all\n", 1), []string{
 			"9:1: the indentation contains a tab, which YAML does not allow (indent with spaces, two per level)",
@@ -153,44 +153,44 @@ func TestProblemsOfText(t *testing.T) {
 			"18:23: spec.kubernetes.kubelet.tlsKey: contains a private key, which would be exposed to anyone who can read the user-data (remove it; muster creates the cluster's keys on the servers)",
 		}},
 		{"a cloud provider without its manager", strings.Replace(good, "  network:", "    cloudProvider: external\n  network:", 1), []string{
-			"18:20: spec.kubernetes.cloudProvider: no cloud controller manager is configured; every node would keep the taint node.cloudprovider.kubernetes.io/uninitialized, and no pods would start, including CoreDNS (set cloudController to {addon: NAME} for the add-on that contains it, or to {manual: true} if you install it yourself; or remove cloudProvider)",
+			"18:20: spec.kubernetes.cloudProvider: no cloud controller manager is configured; every node would keep the taint node.cloudprovider.kubernetes.io/uninitialized, and no pods would start, including CoreDNS (set spec.kubernetes.cloudController: {manual: true} if you install it yourself, or name the add-on that contains it in spec.kubernetes.cloudController.addon, or remove it)",
 		}},
 		{"keys of kubernetes in other places", strings.Replace(good, "  network:", "    cloud-provider: external\n    addons: []\n  cloudProvider: external\n  network:", 1), []string{
-			"18:5: spec.kubernetes.cloud-provider: unknown key (set kubernetes.cloudProvider: external)",
+			"18:5: spec.kubernetes.cloud-provider: unknown key (move it to spec.kubernetes.cloudProvider)",
 			"19:5: spec.kubernetes.addons: unknown key (move it to spec.addons; valid keys: version, endpoint, podSubnets, nodePrefixLength, serviceSubnets, dnsDomain, encryptSecrets, cloudProvider, cloudController, nodes, certSANs, imageRepository, apiServer, controllerManager, scheduler, etcd, featureGates, audit, oidc, kubelet, kubeProxy, ignorePreflightErrors, skipPhases)",
 			"20:3: spec.cloudProvider: unknown key (move it to spec.kubernetes.cloudProvider; valid keys: id, platform, metadata, static, servers, join, identity, time, discovery, report, secretFrom, agent, artifacts, host, ssh, proxy, trust, registries, kubernetes, containerd, network, ports, addons, upkeep, unsafe)",
 		}},
 		{"metadata as of an object of Kubernetes", strings.Replace(good, "name: k8s-bgp}", "name: k8s-bgp, namespace: infra}", 1), []string{
-			"3:27: metadata.namespace: unknown key (valid keys: name)",
+			"3:27: metadata.namespace: unknown key (remove it; valid keys: name)",
 		}},
 		{"words of kubeadm", strings.Replace(good, "    podSubnets: [172", "    controlPlaneEndpoint: 147.75.194.92:6443\n    podSubnet: [172", 1), []string{
-			"16:5: spec.kubernetes.controlPlaneEndpoint: unknown key (set kubernetes.endpoint: IP:6443)",
-			"17:5: spec.kubernetes.podSubnet: unknown key (set podSubnets: [172.16.0.0/12])",
+			"16:5: spec.kubernetes.controlPlaneEndpoint: unknown key (move it to spec.kubernetes.endpoint)",
+			"17:5: spec.kubernetes.podSubnet: unknown key (move it to spec.kubernetes.podSubnets)",
 		}},
 		{"masks", strings.Replace(good, "[192.168.0.0/16]", "[192.168.0.1/16, 192.168.0.0/33, fd00::/8]", 1), []string{
 			"17:22: spec.kubernetes.serviceSubnets[0]: 192.168.0.1/16 has host bits set (use 192.168.0.0/16)",
-			`17:38: spec.kubernetes.serviceSubnets[1]: "192.168.0.0/33" is not a valid CIDR (use CIDR notation, such as 172.16.0.0/12 or fd00:10::/56)`,
-			"17:54: spec.kubernetes.serviceSubnets[2]: fd00::/8 is too large: kube-apiserver supports at most 2^20 Service addresses (use a /108 or smaller)",
+			`17:38: spec.kubernetes.serviceSubnets[1]: "192.168.0.0/33" is not a valid CIDR (use 192.168.0.0/13)`,
+			"17:54: spec.kubernetes.serviceSubnets[2]: fd00::/8 is too large: kube-apiserver supports at most 2^20 Service addresses (use fd00::/108 or a smaller range)",
 		}},
 		{"more control planes than servers", strings.Replace(good, "expect: 5", "expect: 1", 1), []string{
-			"10:20: spec.servers.controlPlanes: 3 control planes, but only 1 server is expected (spec.servers.expect includes control planes and workers: increase it to at least 3, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
+			"10:20: spec.servers.controlPlanes: 3 control planes, but only 1 server is expected (set spec.servers.expect: 3, or use 1; expect counts control planes and workers; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`)",
 		}},
 		{"octal", strings.Replace(good, "expect: 5", "expect: 0o5", 1), []string{
-			`9:13: spec.servers.expect: "0o5" must be an integer between 0 and 2147483647 (use decimal digits)`,
+			`9:13: spec.servers.expect: "0o5" must be an integer between 0 and 2147483647 (use 5)`,
 		}},
 		{"a fraction", strings.Replace(good, "expect: 5", "expect: 5.5", 1), []string{
-			`9:13: spec.servers.expect: "5.5" must be an integer between 0 and 2147483647 (use decimal digits)`,
+			`9:13: spec.servers.expect: "5.5" must be an integer between 0 and 2147483647 (use 5)`,
 		}},
 		{"nobody may lead", strings.Replace(staticFile, "controlPlanes: 1}", "controlPlanes: 1, eligible: {tag: muster-role}}", 1), []string{
-			"7:52: spec.servers.eligible: selects no servers in spec.static, but controlPlanes is 1 (select more servers from spec.static, or lower controlPlanes)",
+			"7:52: spec.servers.eligible: selects no servers in spec.static, but controlPlanes is 1 (remove spec.servers.eligible, or select more servers)",
 		}},
 		{"a pattern for nobody", strings.Replace(staticFile, "controlPlanes: 1}", "controlPlanes: 1, eligible: {hostname: 'cp-*'}}", 1), []string{
-			"7:52: spec.servers.eligible: selects no servers in spec.static, but controlPlanes is 1 (select more servers from spec.static, or lower controlPlanes)",
+			"7:52: spec.servers.eligible: selects no servers in spec.static, but controlPlanes is 1 (remove spec.servers.eligible, or select more servers)",
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			began := time.Now()
-			_, problems := Parse("c.yaml", []byte(row.file))
+			_, problems := parseAndFollow(t, []byte(row.file))
 			if took := time.Since(began); took > 5*time.Second {
 				t.Errorf("took %s", took)
 			}

@@ -56,13 +56,13 @@ func (v *validator) programs(revision bool) {
 		at := index("programs", i)
 		v.pin(at, p)
 		if !slices.Contains(KubernetesPrograms, p.Name) && !strings.HasPrefix(p.Name, ImageArtifact("")) {
-			v.errorf(at+".name", "remove it", "%q is neither a Kubernetes binary nor an image archive", abbreviate(p.Name))
+			v.errorf(at+".name", "remove "+at, "%q is neither a Kubernetes binary nor an image archive", abbreviate(p.Name))
 		}
 		if !releaseWord.MatchString(p.Version) {
-			v.errorf(at+".version", "for example v1.36.8", "%q is not a valid version", abbreviate(p.Version))
+			v.errorf(at+".version", use(nearVersion(p.Version), "for example v1.36.8"), "%q is not a valid version", abbreviate(p.Version))
 		}
 		if key := p.Name + " " + p.Version; seen[key] {
-			v.errorf(at+".name", "keep one of them", "%s is listed twice", key)
+			v.errorf(at+".name", "remove "+at, "%s is listed twice", key)
 		} else {
 			seen[key] = true
 		}

@@ -180,9 +180,9 @@ func (v *validator) proxy(read func(string) ([]byte, error)) {
 	switch {
 	case !v.whole(at):
 	case p.HTTP != "" && p.HTTPS == "":
-		v.warnf(at+".http", "set https too, usually to the same URL", "is not used for https downloads and image pulls, which will connect directly")
+		v.warnf(at+".http", "set spec.proxy.https too, usually to the same URL", "is not used for https downloads and image pulls, which will connect directly")
 	case p.HTTP == "" && p.HTTPS == "" && p.PasswordFile != "":
-		v.missing(at+".https", "passwordFile requires a proxy URL, such as http://USER@proxy.example.net:3128")
+		v.missing(at+".https", "remove spec.proxy.passwordFile, or set the URL of the proxy, with a user name")
 	case p.HTTP == "" && p.HTTPS == "" && len(p.NoProxy) > 0:
 		v.warnf(at+".noProxy", "set http and https, or remove it", "has no effect without a proxy")
 	}
@@ -195,9 +195,22 @@ func (v *validator) proxy(read func(string) ([]byte, error)) {
 	for i, entry := range p.NoProxy {
 		_, err := netip.ParsePrefix(entry)
 		if domain := strings.TrimPrefix(strings.TrimPrefix(entry, "*."), "."); err != nil && !isHost(entry) && !plainHostName.MatchString(domain) {
-			v.errorf(index(at+".noProxy", i), "use one per element, without a scheme or port, such as [.corp.example.net, 10.0.0.0/8]", "%q is not a host, domain or CIDR", abbreviate(entry))
+			v.errorf(index(at+".noProxy", i), noProxyHint(entry), "%q is not a host, domain or CIDR", abbreviate(entry))
 		}
 	}
+}
+
+func noProxyHint(entry string) string {
+	const hint = "remove it, or list one host, domain or CIDR per element"
+	switch entry = strings.TrimRight(entry, ".,; "); {
+	case len(strings.Fields(entry)) > 1:
+		return hint
+	case strings.Contains(entry, "/") && !strings.Contains(entry, "//"):
+		return use(or(nearPrefix("", entry), nearHost(entry)), hint)
+	case strings.HasPrefix(strings.TrimPrefix(entry, "*"), ".") && nearDomain(entry) != "":
+		return "use ." + nearDomain(entry)
+	}
+	return use(nearHost(entry), hint)
 }
 
 // proxyURL adds a password, if there is one, to a valid URL. It never quotes the URL.
@@ -207,16 +220,16 @@ func (v *validator) proxyURL(at string, address *string, password Secret) {
 	}
 	u, err := url.Parse(*address)
 	if err != nil || !isServerURL(u) || u.Path != "" && u.Path != "/" {
-		v.errorf(at, "for example http://proxy.example.net:3128; percent-encode special characters in a password, or use passwordFile", "must be an http or https URL with a host and no path")
+		v.errorf(at, use(nearOrigin(*address, "http"), "for example http://proxy.example.net:3128")+"; a password must be percent-encoded, or be in passwordFile", "must be an http or https URL with a host and no path")
 		return
 	}
 	_, inURL := u.User.Password()
 	switch {
 	case password == "":
 	case inURL:
-		v.errorf(at, "remove the password from the URL", "cannot contain a password if passwordFile is set")
+		v.errorf(at, "remove spec.proxy.passwordFile, or remove the password from the URL", "cannot contain a password if passwordFile is set")
 	case u.User.Username() == "":
-		v.errorf(at, "for example http://USER@proxy.example.net:3128", "must contain a user name if passwordFile is set")
+		v.errorf(at, "use "+yamlWord(u.Scheme+"://USER@"+u.Host)+" with your user name", "must contain a user name if passwordFile is set")
 	default:
 		u.User = url.UserPassword(u.User.Username(), password.Reveal())
 		*address = u.String()

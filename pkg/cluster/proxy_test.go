@@ -124,7 +124,7 @@ func TestOutboundProblems(t *testing.T) {
 		"registries: [{name: r}, {name: r}]":                                "already used by element 0",
 		"registries: [{name: _default, username: u, password: s3cret}]":     "can only have mirrors",
 		"registries: [{name: r, mirrors: [m.example.net]}]":                 "mirrors[0]: must be an http or https URL",
-		"registries: [{name: r, mirrors: ['https://u:s3cret@m']}]":          "add an entry with name: m",
+		"registries: [{name: r, mirrors: ['https://u:s3cret@m']}]":          "use https://m; the credentials belong",
 		"registries: [{name: r, plainHTTP: true, ca: ca.pem}]":              "cannot be combined",
 		"registries: [{name: r, username: u}]":                              "passwordFile: is missing",
 		"registries: [{name: r, password: s3cret}]":                         "username: is missing",

@@ -42,14 +42,14 @@ func (v *validator) registries(read func(string) ([]byte, error)) {
 		if j, twice := names[r.Name]; !twice {
 			names[r.Name] = i
 		} else if r.Name != "" {
-			v.errorf(at+".name", "merge the two entries", "%q is already used by element %d", abbreviate(r.Name), j)
+			v.errorf(at+".name", "remove "+at+"; its other keys belong in the first entry", "%q is already used by element %d", abbreviate(r.Name), j)
 		}
 		for j, mirror := range r.Mirrors {
 			v.registryMirror(index(at+".mirrors", j), mirror, needsTLS)
 		}
 		v.distinct(at+".mirrors", r.Mirrors)
 		if r.CA != "" && r.PlainHTTP {
-			v.errorf(at+".ca", "remove ca or plainHTTP", "cannot be combined with plainHTTP, which disables TLS")
+			v.errorf(at+".ca", keepOne(at, []string{"ca", "plainHTTP"}), "cannot be combined with plainHTTP, which disables TLS")
 		} else if r.CA != "" {
 			v.certificates(at+".ca", &r.CA, read)
 		}
@@ -63,10 +63,10 @@ func (v *validator) registryName(at string, r Registry) {
 	case r.Name == "": // reported as missing
 	case r.Name == DefaultRegistry:
 		if r.PlainHTTP || r.CA != "" || r.Username != "" {
-			v.errorf(at, "move the other keys to a separate entry whose name is the mirror's host", "%s can only have mirrors, because its settings apply to every registry", DefaultRegistry)
+			v.errorf(at, v.removeGiven(at+".plainHTTP", at+".ca", at+".username", at+".password", at+".passwordFile")+"; such keys belong in an entry whose name is the mirror's host", "%s can only have mirrors, because its settings apply to every registry", DefaultRegistry)
 		}
 	case err != nil || u.Host != r.Name || !isServerURL(u):
-		v.errorf(at+".name", "for example docker.io or registry.example.net:5000, or "+DefaultRegistry+" for all registries", "must be a host with an optional port, and no scheme or path")
+		v.errorf(at+".name", use(or(strings.TrimPrefix(strings.TrimPrefix(nearOrigin(r.Name, "https"), "https://"), "http://"), nearHost(r.Name)), "for example docker.io, or "+DefaultRegistry+" for all registries"), "must be a host with an optional port, and no scheme or path")
 	case r.Name == "index.docker.io" || r.Name == "registry-1.docker.io":
 		v.warnf(at+".name", "use docker.io", "is not the name under which containerd looks up Docker Hub")
 	}
@@ -76,11 +76,11 @@ func (v *validator) registryMirror(at, mirror string, needsTLS map[string]bool) 
 	u, err := url.Parse(mirror)
 	switch {
 	case err != nil || !isServerURL(u):
-		v.errorf(at, "for example https://mirror.example.net", "must be an http or https URL with a host and no query")
+		v.errorf(at, use(nearURL(mirror, "https", "http"), "for example https://mirror.example.net"), "must be an http or https URL with a host and no query")
 	case u.User != nil:
-		v.errorf(at, "add an entry with name: "+u.Host+", username and passwordFile", "must not contain credentials")
+		v.errorf(at, use(nearURL(mirror, "https", "http"), "remove it")+"; the credentials belong in the username and passwordFile of an entry named "+u.Host, "must not contain credentials")
 	case u.Scheme == "http" && needsTLS[u.Host]:
-		v.errorf(at, "use https, or set plainHTTP in the entry for "+u.Host, "would send the password for %s unencrypted", u.Host)
+		v.errorf(at, use(nearURL(mirror, "https"), "remove it")+", or set plainHTTP in the entry for "+u.Host, "would send the password for %s unencrypted", u.Host)
 	}
 }
 
@@ -88,13 +88,13 @@ func (v *validator) registryCredentials(at string, r *Registry, read func(string
 	switch hasPassword := r.Password != "" || r.PasswordFile != ""; {
 	case !v.whole(at):
 	case r.Password != "" && r.PasswordFile != "":
-		v.errorf(at+".passwordFile", "keep one of them", "password and passwordFile are mutually exclusive")
+		v.errorf(at+".passwordFile", keepOne(at, []string{"passwordFile", "password"}), "password and passwordFile are mutually exclusive")
 	case hasPassword && r.Username == "":
-		v.missing(at+".username", "required with a password")
+		v.missing(at+".username", "for example username: robot; a password requires a user name")
 	case !hasPassword && r.Username != "":
-		v.missing(at+".passwordFile", "a user name requires passwordFile or password")
+		v.missing(at+".passwordFile", "set "+at+".passwordFile: registry.password; a user name requires passwordFile or password")
 	case strings.Contains(r.Username, ":"):
-		v.errorf(at+".username", "put the password in passwordFile", "must not contain a colon")
+		v.errorf(at+".username", use(strings.Split(r.Username, ":")[0], "for example robot")+"; the password belongs in passwordFile", "must not contain a colon")
 	case r.PasswordFile != "":
 		r.Password, r.PasswordFile = v.passwordFile(at+".passwordFile", r.PasswordFile, read), ""
 	}

@@ -22,6 +22,10 @@ func (r Report) TellsPlatform() bool { return r.UserState == nil || *r.UserState
 func (v *validator) reports() {
 	hook := v.Spec.Report.Webhook
 	if u, err := url.Parse(hook); hook != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Fragment != "") {
-		v.errorf("spec.report.webhook", "for example https://hooks.example.net/muster", "must be an http or https URL with a host")
+		hint := "for example https://hooks.example.net/muster"
+		if origin := nearOrigin(hook, "https"); origin != "" { // the path is often a secret
+			hint = "use " + yamlWord(origin+"/") + " with the webhook's path appended"
+		}
+		v.errorf("spec.report.webhook", hint, "must be an http or https URL with a host")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"gopkg.in/yaml.v3"
 
@@ -17,7 +18,7 @@ import (
 // scalar decodes one word into v.
 func (d *decoder) scalar(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	if n.Kind != yaml.ScalarNode {
-		d.refuse(n, path, "specify a single value", "expected %s, got %s", wanted(v.Type()), describe(n))
+		d.refuse(n, path, singleHint(n, path, tag, v.Type()), "expected %s, got %s", wanted(v.Type()), describe(n))
 		return
 	}
 	switch {
@@ -32,7 +33,7 @@ func (d *decoder) scalar(n *yaml.Node, path string, tag reflect.StructTag, v ref
 	case v.Kind() == reflect.Bool:
 		d.boolean(n, path, v)
 	default:
-		d.number(n, path, v)
+		d.number(n, path, tag, v)
 	}
 }
 
@@ -61,11 +62,9 @@ func (d *decoder) text(n *yaml.Node, path string, tag reflect.StructTag, v refle
 	case n.Style == 0 && strings.IndexAny(n.Value, "“”„‘’‚«»") == 0:
 		d.refuse(n, path, "replace them with straight quotes", "%s has typographic quotes, which YAML treats as part of the value", strings.Trim(shown, `"`))
 	case len(allowed) > 0 && !slices.Contains(allowed, n.Value):
-		hint := "allowed: " + strings.Join(allowed, ", ")
-		if near := nearest(n.Value, allowed); near != "" && len(allowed) > 1 {
-			hint = "did you mean " + near + "? " + hint
-		}
-		d.refuse(n, path, hint, "unsupported value %s", shown)
+		d.refuse(n, path, allowedHint(n.Value, allowed), "unsupported value %s", shown)
+	case n.Value == "" && tag.Get("text") == "" && tag.Get("required") != "" && !strings.HasSuffix(path, "]"):
+		d.refuse(n, path, exampleOf(lastKey(path), tag), "has no value")
 	case n.Value == "" && tag.Get("text") == "":
 		d.refuse(n, path, "set a value, or remove the key", "has no value")
 	default:
@@ -116,13 +115,13 @@ func (d *decoder) boolean(n *yaml.Node, path string, v reflect.Value) {
 	case "0", "n", "disable", "disabled", "none":
 		d.refuse(n, path, "use false", "%s is not a boolean", quoted(n))
 	default:
-		d.refuse(n, path, "use true, or false", "%s is not a boolean", quoted(n))
+		d.refuse(n, path, booleanHint(n.Value), "%s is not a boolean", quoted(n))
 	}
 }
 
 // number decodes a whole number in decimal: octal and hexadecimal are accepted by
 // YAML, and never what was meant here.
-func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
+func (d *decoder) number(n *yaml.Node, path string, tag reflect.StructTag, v reflect.Value) {
 	low, high := 0.0, float64(math.MaxInt32)
 	switch v.Kind() {
 	case reflect.Uint16:
@@ -134,10 +133,10 @@ func (d *decoder) number(n *yaml.Node, path string, v reflect.Value) {
 	}
 	i, err := strconv.ParseInt(n.Value, 10, 64)
 	if err == nil && (float64(i) < low || float64(i) > high) {
-		d.refuse(n, path, fmt.Sprintf("must be between %.0f and %.0f", low, high), "%s is out of range", n.Value)
+		d.refuse(n, path, numberHint(n.Value, tag, high), "%s is out of range: must be between %.0f and %.0f", n.Value, low, high)
 		return
 	} else if err != nil {
-		d.refuse(n, path, "use decimal digits", "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
+		d.refuse(n, path, numberHint(n.Value, tag, high), "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
 		return
 	}
 	if octal, err := strconv.ParseInt(n.Value, 8, 64); err == nil && n.Tag != "!!str" && octal != i && strings.HasPrefix(n.Value, "0") {
@@ -169,13 +168,13 @@ func (d *decoder) address(n *yaml.Node, path string, v reflect.Value) {
 	case isReversed(n.Value):
 		d.refuse(n, path, "use "+reversed(n.Value), "the range %s ends before it begins", quoted(n))
 	case err != nil && ranged && strings.HasPrefix(path, "spec.discovery[") && isNetwork(n.Value):
-		d.refuse(n, path, "use a separate element: - subnet: "+n.Value, "%s is a range, expected a single address", quoted(n))
-	case err != nil && ranged:
-		d.refuse(n, path, "use "+before, "%s is a range, expected a single address", quoted(n))
+		d.refuse(n, path, "remove it and add {subnet: "+n.Value+"} to spec.discovery", "%s is a range, expected a single address", quoted(n))
+	case err != nil && ranged && !strings.Contains(n.Value, "//") && nearAddress(before) != "":
+		d.refuse(n, path, use(nearAddress(before), ""), "%s is a range, expected a single address", quoted(n))
 	case err != nil && noPort == nil:
 		d.refuse(n, path, "use "+port.Addr().String(), "%s must not include a port", quoted(n))
 	case err != nil:
-		d.refuse(n, path, "for example 10.99.14.9 or fd00::9", "%s is not a valid IP address", quoted(n))
+		d.refuse(n, path, use(nearAddress(n.Value), "remove it, or use the host's IP address"), "%s is not a valid IP address", quoted(n))
 	case a.Zone() != "" || a.Is4In6():
 		d.refuse(n, path, "use "+a.Unmap().WithZone("").String(), "%s must not have a zone or be an IPv4-mapped address", quoted(n))
 	default:
@@ -197,7 +196,7 @@ func (d *decoder) prefix(n *yaml.Node, path string, v reflect.Value) {
 	case err != nil:
 		d.refuse(n, path, prefixHint(path, n.Value), "%s is not a valid CIDR", quoted(n))
 	case p.Addr().Is4In6():
-		d.refuse(n, path, "use IPv4 notation", "%s is an IPv4-mapped address", quoted(n))
+		d.refuse(n, path, use(netip.PrefixFrom(p.Addr().Unmap(), unmappedLength(p)).String(), ""), "%s is an IPv4-mapped address", quoted(n))
 	default:
 		v.Set(reflect.ValueOf(p))
 	}
@@ -205,62 +204,53 @@ func (d *decoder) prefix(n *yaml.Node, path string, v reflect.Value) {
 
 // unknown reports a key that nothing in t is called, and returns the key that was
 // probably meant, or "".
-func (d *decoder) unknown(kn *yaml.Node, path string, t reflect.Type) string {
-	if at := (place{kn.Line, kn.Column}); d.omits(SeverityError, at) { // the hint is expensive
+func (d *decoder) unknown(kn, mapping *yaml.Node, path string, t reflect.Type) string {
+	at := place{kn.Line, kn.Column}
+	if d.omits(SeverityError, at) { // the hint is expensive
 		d.add(SeverityError, at, path, "", "unknown key")
 		return ""
 	}
-	keys := keysOf(t)
-	hint := "valid keys: " + strings.Join(keys, ", ")
-	near := nearest(kn.Value, keys)
-	if kn.Value == "<<" {
-		hint = "repeat the values instead; anchors and merge keys are not supported"
-	} else if elsewhere := calledElsewhere[kn.Value]; elsewhere != "" {
-		hint = elsewhere
-	} else if near != "" {
-		hint = "did you mean " + near + "?"
-	} else if right := pathOf(kn.Value, reflect.TypeFor[Cluster](), ""); right != "" && path != "metadata" { // where people write what objects of Kubernetes have
-		hint = "move it to " + right + "; " + hint
-	}
-	d.add(SeverityError, place{kn.Line, kn.Column}, join(path, abbreviate(kn.Value)), hint, "unknown key")
+	near := nearest(kn.Value, keysOf(t))
+	d.add(SeverityError, at, join(path, abbreviate(kn.Value)), keyHint(kn.Value, near, mapping, path, t), "unknown key")
 	return near
 }
 
-// calledElsewhere are keys that people know from other tools or other pages, and
-// what they are here.
-var calledElsewhere = map[string]string{
-	"cloud-provider":       "set kubernetes.cloudProvider: external",
-	"podSubnet":            "set podSubnets: [172.16.0.0/12]",
-	"podCIDR":              "set kubernetes.podSubnets: [172.16.0.0/12]",
-	"serviceSubnet":        "set serviceSubnets: [192.168.0.0/16]",
-	"serviceCIDR":          "set kubernetes.serviceSubnets: [192.168.0.0/16]",
-	"controlPlaneEndpoint": "set kubernetes.endpoint: IP:6443",
-	"kubernetesVersion":    "set kubernetes.version: v1.36.3",
-	"clusterName":          "set metadata.name",
-	"replicas":             "set servers.expect to the total number of servers and servers.controlPlanes to the number of control planes",
-	"workers":              "servers.expect counts all servers; those that do not become control planes are workers",
-	"certificateKey":       "remove it; the agents distribute the keys",
-	"vip":                  "set network.elasticIPs: [{address: IP/32, on: control-planes}] and kubernetes.endpoint: IP:6443",
-	"cni":                  "set spec.addons: [{name: cni, file: FILE}]",
-}
+// keyPaths caches the result of pathsBelow for each type.
+var keyPaths sync.Map
 
-// pathOf finds the first place below t where a key is known.
+// pathOf finds the first place below t where a key is known. path is the place of t.
 func pathOf(key string, t reflect.Type, path string) string {
-	if t.Kind() == reflect.Slice {
-		return pathOf(key, t.Elem(), path+"[]")
-	}
-	if t.Kind() != reflect.Struct || isScalarStruct(t) {
-		return ""
-	}
-	if slices.Contains(keysOf(t), key) {
-		return join(path, key)
-	}
-	for f := range fieldsOf(t) {
-		if found := pathOf(key, f.Type, join(path, fieldKey(f))); found != "" {
-			return found
-		}
+	if below := pathsBelow(t)[key]; below != "" {
+		return strings.TrimPrefix(path+below, ".")
 	}
 	return ""
+}
+
+// pathsBelow maps each key below a type to its first path from there.
+func pathsBelow(t reflect.Type) map[string]string {
+	if cached, ok := keyPaths.Load(t); ok {
+		return cached.(map[string]string)
+	}
+	paths := map[string]string{}
+	include := func(step string, inner reflect.Type) {
+		for key, below := range pathsBelow(inner) {
+			paths[key] = or(paths[key], step+below)
+		}
+	}
+	if t.Kind() == reflect.Slice {
+		include("[]", t.Elem())
+	} else if t.Kind() == reflect.Struct && !isScalarStruct(t) {
+		for _, key := range keysOf(t) {
+			paths[key] = "." + key
+		}
+		for f := range fieldsOf(t) {
+			if !ofServers[fieldKey(f)] {
+				include("."+fieldKey(f), f.Type)
+			}
+		}
+	}
+	keyPaths.Store(t, paths)
+	return paths
 }
 
 // fieldsOf yields the fields of a struct type in order.

@@ -98,10 +98,12 @@ func (v *validator) snapshots() {
 		return
 	}
 	if len(s.Recipients) == 0 {
-		v.errorf(at+".s3", "add recipients, with a public key from age-keygen", "without recipients, these snapshots cannot be decrypted if the control planes are lost")
+		v.errorf(at+".s3", "set "+at+".recipients to a public key from age-keygen", "without recipients, these snapshots cannot be decrypted if the control planes are lost")
 	}
 	v.s3(at+".s3", s.S3)
 }
+
+const bucketHint = "use 3 to 63 letters, digits, dots and hyphens, such as backups"
 
 const exampleRecipient = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
 
@@ -113,7 +115,7 @@ var (
 
 func (v *validator) s3(at string, s S3) {
 	if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || u.User != nil || u.RawQuery != "" {
-		v.errorf(at+".endpoint", "for example https://s3.eu-central-1.amazonaws.com", "must be an http or https URL with no credentials or query")
+		v.errorf(at+".endpoint", use(nearURL(s.Endpoint, "https", "http"), "for example https://s3.eu-central-1.amazonaws.com"), "must be an http or https URL with no credentials or query")
 	} else {
 		v.s3Endpoint(at, s, u)
 	}
@@ -125,28 +127,39 @@ func (v *validator) s3(at string, s S3) {
 		v.missing(at+".region", hint)
 	}
 	if s.Bucket == "" {
-		v.errorf(at, "set bucket, and omit the bucket name from the endpoint", "no bucket is specified")
+		v.errorf(at, "set "+at+".bucket: backups, or the name of your bucket; the endpoint must not include it", "no bucket is specified")
 	} else if strings.Contains(s.Bucket, "/") {
-		v.errorf(at+".bucket", "specify only the bucket name, and set prefix to the folder", "%q is not a valid bucket name", abbreviate(s.Bucket))
+		bucket, folder, _ := strings.Cut(strings.Trim(schemePart.ReplaceAllString(s.Bucket, ""), "/"), "/")
+		hint := use(keepIf(bucketName.MatchString, bucket), bucketHint)
+		if keyPrefix.MatchString(folder) && hint != bucketHint && s.Prefix == "" {
+			hint += " and set " + at + ".prefix: " + yamlWord(abbreviate(folder))
+		}
+		v.errorf(at+".bucket", hint, "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if !bucketName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "use 3 to 63 letters, digits, dots and hyphens", "%q is not a valid bucket name", abbreviate(s.Bucket))
+		v.errorf(at+".bucket", use(keepIf(bucketName.MatchString, nearDomain(s.Bucket)), bucketHint), "%q is not a valid bucket name", abbreviate(s.Bucket))
 	} else if s.Addressing == S3Virtual && !lowercaseName.MatchString(s.Bucket) {
-		v.errorf(at+".bucket", "use addressing: path", "%q cannot be used in a hostname", s.Bucket)
+		v.errorf(at+".bucket", "set "+at+".addressing: path", "%q cannot be used in a hostname", s.Bucket)
 	}
 	if s.Prefix != "" && (len(s.Prefix) > 512 || !keyPrefix.MatchString(s.Prefix)) {
-		v.errorf(at+".prefix", "use letters, digits and . _ = - between slashes, such as clusters/production", "%q is not a valid key prefix", abbreviate(s.Prefix))
+		var folders []string
+		for folder := range strings.SplitSeq(bare(s.Prefix), "/") {
+			if folder = nearWord(folder); folder != "" {
+				folders = append(folders, folder)
+			}
+		}
+		v.errorf(at+".prefix", use(strings.Join(folders, "/"), "remove it, or use letters, digits and . _ = - between slashes"), "%q is not a valid key prefix", abbreviate(s.Prefix))
 	}
 	if s.CA != "" && (strings.Contains(s.CA, "PRIVATE KEY") || !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CA))) {
-		v.errorf(at+".ca", "use ca: | and paste the CA certificate below it, indented further than ca", "must be PEM certificates, without a private key")
+		v.errorf(at+".ca", "paste the CA certificate below `ca: |`, indented further than ca", "must be PEM certificates, without a private key")
 	}
 	switch {
 	case s.SecretName == "" && (s.AccessKeyID == "" || s.SecretAccessKey == ""):
-		v.errorf(at, "use credentials that only allow uploads", "requires either secretName, or accessKeyID and secretAccessKey")
+		v.errorf(at, "set "+at+".secretName: muster-s3, or set both keys; the credentials should only allow uploads", "requires either secretName, or accessKeyID and secretAccessKey")
 	case s.SecretName == "":
 	case s.AccessKeyID != "" || s.SecretAccessKey != "":
-		v.errorf(at+".secretName", "remove accessKeyID and secretAccessKey", "cannot be combined with credentials in the cluster file")
+		v.errorf(at+".secretName", v.removeGiven(at+".accessKeyID", at+".secretAccessKey"), "cannot be combined with credentials in the cluster file")
 	case len(s.SecretName) > 253 || !lowercaseName.MatchString(s.SecretName): // not shown: it may be the key itself
-		v.errorf(at+".secretName", "use lower-case letters, digits, dots and hyphens; the namespace is always kube-system", "is not a valid Secret name")
+		v.errorf(at+".secretName", "use lower-case letters, digits, dots and hyphens, such as muster-s3; the namespace is always kube-system", "is not a valid Secret name")
 	}
 }
 
@@ -157,7 +170,7 @@ func (v *validator) s3Endpoint(at string, s S3, u *url.URL) {
 	_, err := netip.ParseAddr(u.Hostname())
 	switch inHost := strings.HasPrefix(u.Host, s.Bucket+"."); {
 	case s.Addressing == S3Virtual && err == nil:
-		v.errorf(at+".addressing", "use addressing: path", "virtual addressing requires a hostname in the endpoint, not an IP address")
+		v.errorf(at+".addressing", "use path", "virtual addressing requires a hostname in the endpoint, not an IP address")
 	case s.Addressing == S3Virtual && inHost:
 		v.warnf(at+".endpoint", "remove the bucket name", "appears to contain the bucket name, which muster also prepends to the hostname")
 	case s.Addressing == "" && inHost:

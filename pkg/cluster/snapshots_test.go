@@ -34,7 +34,7 @@ func TestS3IsChecked(t *testing.T) {
 		at + "bucket: A_b, secretName: s3, addressing: virtual":          "error .bucket",
 		at + "bucket: abc":                                               "error ",
 	} {
-		_, problems := Parse("c.yaml", withS3(text))
+		_, problems := parseAndFollow(t, withS3(text))
 		got := ""
 		for _, p := range problems {
 			if path, ok := strings.CutPrefix(p.Path, "spec.upkeep.snapshots.s3"); ok {
@@ -53,7 +53,7 @@ func TestS3IsChecked(t *testing.T) {
 func TestS3InTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../docs/snapshots.md")
 	example := regexp.MustCompile(`\n      upkeep:\n(.+\n)+`).Find(page)
-	c, problems := Parse("c.yaml", []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
+	c, problems := parseAndFollow(t, []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
 	if err != nil || Err(problems) != nil || c.Spec.Upkeep.Snapshots.S3.SecretName != "muster-s3" {
 		t.Fatalf("%v, %v\n%s", err, problems, example)
 	}
@@ -66,7 +66,7 @@ func TestS3ReachesTheServers(t *testing.T) {
 		t.Fatal(err)
 	}
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-	c, problems := Parse("c.yaml", withS3(fmt.Sprintf(`endpoint: "https://s3.example.net", bucket: abc, secretName: s3, prefix: a, addressing: virtual, ca: %q`, ca)))
+	c, problems := parseAndFollow(t, withS3(fmt.Sprintf(`endpoint: "https://s3.example.net", bucket: abc, secretName: s3, prefix: a, addressing: virtual, ca: %q`, ca)))
 	text, err := MarshalSpec(c)
 	if err != nil || Err(problems) != nil {
 		t.Fatal(err, problems)

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -188,14 +189,22 @@ func (s spelling) elements(n *yaml.Node) []*yaml.Node {
 
 // writtenPath translates a path in the canonical file to the path in the user's file. They differ
 // in a list in which an element stands for several.
-func (d *decoder) writtenPath(path string) string {
+func (r *report) writtenPath(path string) string {
 	for p := path; p != ""; p = parent(p) {
-		if written, ok := d.written[p]; ok {
+		if written, ok := r.written[p]; ok {
 			return written + path[len(p):]
 		}
 	}
 	return path
 }
+
+// writtenIndex is the index in the user's list of what became element i.
+func (r *report) writtenIndex(list string, i int) string {
+	path := r.writtenPath(index(list, i))
+	return path[strings.LastIndex(path, "[")+1 : len(path)-1]
+}
+
+var elementPath = regexp.MustCompile(`\bspec(\.\w+|\[\d+\])*\[\d+\]`)
 
 // asWritten gives problems the paths of the user's file. If several parts of one element have a
 // problem, only the first part's problems are kept.
@@ -207,6 +216,7 @@ func (d *decoder) asWritten(problems []Problem) []Problem {
 		key := fmt.Sprint(p.Severity, " ", written)
 		if part, seen := first[key]; !seen || part == p.Path {
 			first[key], p.Path = p.Path, written
+			p.Hint, p.Message = elementPath.ReplaceAllStringFunc(p.Hint, d.writtenPath), elementPath.ReplaceAllStringFunc(p.Message, d.writtenPath)
 			kept = append(kept, p)
 		}
 	}

@@ -186,7 +186,7 @@ func TestAmbiguousSpellingsAreRefused(t *testing.T) {
 		{"[88.98.0.1/32]", "0.0.0.0", "from[0]", "use 0.0.0.0/0"},
 		{pool, "[10.30.1.10-16, 10.30.2.9-3]", "addresses[1]", "use 10.30.2.3-10.30.2.9"},
 		{pool, "[10.30.1.10-16, 10.30.2.9/24]", "addresses[1]", "use 10.30.2.0/24"},
-		{pool, "[10.30.1.10-16, 169.254.0.1-9]", "addresses[1]", "use a range that"},
+		{pool, "[10.30.1.10-16, 169.254.0.1-9]", "addresses[1]", "remove spec.network.loadBalancer.pools[0].addresses[1],"},
 		{pool, "[" + strings.Repeat("'fd00::1-fd00:ffff::', ", 100) + "]", "addresses", "use CIDRs"},
 		{"172.16.0.0/12", "172.16.0.0-172.30.0.0", "podSubnets[0]", "use 172.16.0.0/12"},
 		{"10.99.14.11]", "10.98.0.1-10.98.255.1]", "static[2]", "use 10.98.0.1"},

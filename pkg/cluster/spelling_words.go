@@ -49,7 +49,9 @@ func oneOf(allowed []string) func(string) string {
 }
 
 func splitCommas(text string) []string {
-	if !strings.Contains(text, ",") {
+	// In 10,0.0.1, the comma is a mistyped dot, which is reported with the whole address.
+	address, length, _ := strings.Cut(text, "/")
+	if !strings.Contains(text, ",") || strings.Contains(address, ".") && fourNumbers.MatchString(address) && !strings.Contains(length, ",") {
 		return []string{text}
 	}
 	var parts []string

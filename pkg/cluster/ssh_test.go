@@ -39,7 +39,7 @@ func TestAuthorizedKeys(t *testing.T) {
 		{"certificate", line(certificate), "is an SSH certificate"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			c, problems := Parse("c.yaml", fmt.Appendf(nil, `apiVersion: muster/v1alpha1
+			c, problems := parseAndFollow(t, fmt.Appendf(nil, `apiVersion: muster/v1alpha1
 kind: Cluster
 metadata: {name: lab}
 spec:

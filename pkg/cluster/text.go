@@ -189,7 +189,7 @@ func (o odd) wrong(quoted bool) (message, hint string) {
 	case r == utf8.RuneError && o.size == 1:
 		return "invalid UTF-8 byte", "save the file as UTF-8"
 	case r < ' ' && r != '\t' || r >= 0x7f && r <= 0x9f && r != '\u0085' || r == 0xfffe || r == 0xffff:
-		return fmt.Sprintf("unexpected control character (U+%04X)", r), "remove it, and check that this is a text file"
+		return fmt.Sprintf("unexpected control character (U+%04X)", r), "delete the character, and check that this is a text file"
 	case quoted:
 		return "", ""
 	case r == '\u0085' || r == '\u2028' || r == '\u2029' || r >= '\u200b' && r <= '\u200f' || r == '\ufeff':

@@ -29,10 +29,18 @@ func (v *validator) maxUnavailable() {
 	switch n, percent, valid := u.maxUnavailable(); {
 	case u.MaxUnavailable == "":
 	case !valid:
-		v.errorf(at, "use 1 to 1000, or 1% to 100%; to pause upkeep, set spec.upkeep.paused", "%q is not a valid number or percentage of workers", abbreviate(u.MaxUnavailable))
+		v.errorf(at, unavailableHint(u.MaxUnavailable)+"; the range is 1 to 1000 or 1% to 100%, and spec.upkeep.paused pauses upkeep", "%q is not a valid number or percentage of workers", abbreviate(u.MaxUnavailable))
 	case percent && n > 50:
 		v.warnf(at, "use 50% or less to leave capacity for the evicted pods", "%d%% of the workers would be drained concurrently", n)
 	case !percent && workers > 0 && n > max(1, workers/2):
-		v.warnf(at, "use at most half of the workers to leave capacity for the evicted pods", "%d workers would be drained concurrently, and spec.servers expects only %d", n, workers)
+		v.warnf(at, "use "+strconv.Itoa(max(1, workers/2))+" or less to leave capacity for the evicted pods", "%d workers would be drained concurrently, and spec.servers expects only %d", n, workers)
 	}
+}
+
+func unavailableHint(text string) string {
+	n, _ := strconv.Atoi(nearNumber(text))
+	if strings.Contains(text, "%") {
+		return "use " + strconv.Itoa(min(max(n, 1), 100)) + "%"
+	}
+	return "use " + strconv.Itoa(min(max(n, 1), 1000))
 }

@@ -45,18 +45,18 @@ func TestWindow(t *testing.T) {
 
 func TestUpkeepIsChecked(t *testing.T) {
 	for text, want := range map[string]string{
-		`window: [{days: [sat, sundae], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sundae" is not a valid day of the week (allowed: mon, tue, wed, thu, fri, sat, sun)`,
+		`window: [{days: [sat, sundae], from: "02:00", to: "05:00"}]`: `spec.upkeep.window[0].days[1]: "sundae" is not a valid day of the week (did you mean sun? allowed: mon, tue, wed, thu, fri, sat, sun)`,
 		`window: [{from: "2xm", to: "05:00"}]`:                        `spec.upkeep.window[0].from: "2xm" is not a valid time of day (for example "02:00"; midnight is "00:00")`,
 		`window: [{from: "02:00", to: "02:00"}]`:                      "",
-		`window: [{from: "02:00", to: "05:00", zone: Berlin}]`:        `spec.upkeep.window[0].zone: "Berlin" is not a valid time zone (for example Europe/Berlin, or UTC)`,
+		`window: [{from: "02:00", to: "05:00", zone: Berlin}]`:        `spec.upkeep.window[0].zone: "Berlin" is not a valid time zone (use Europe/Berlin)`,
 		`snapshots: {keep: 0}`:                                        `spec.upkeep.snapshots.keep: 0 is out of range (must be between 1 and 1000; the default is 28)`,
 		`snapshots: {every: 6s}`:                                      `spec.upkeep.snapshots.every: 6s is out of range (must be between 1m and 168h; the default is 6h)`,
 		`snapshots: {recipients: [AGE-SECRET-KEY-1X]}`:                `spec.upkeep.snapshots.recipients[0]: is not a valid age recipient (print it with age-keygen -y FILE; it begins with age1)`,
-		`snapshots: {s3: {endpoint: "https://a.example", bucket: abc, accessKeyID: a, secretAccessKey: b}}`: `spec.upkeep.snapshots.s3: without recipients, these snapshots cannot be decrypted if the control planes are lost (add recipients, with a public key from age-keygen)`,
+		`snapshots: {s3: {endpoint: "https://a.example", bucket: abc, accessKeyID: a, secretAccessKey: b}}`: "spec.upkeep.snapshots.s3: without recipients, these snapshots cannot be decrypted if the control planes are lost (set spec.upkeep.snapshots.recipients to a public key from age-keygen)",
 		`reboots: true`: `spec.upkeep.reboots: true is a boolean, expected a string (allowed: never, required)`,
 		`paused: true, reboots: required, window: [{days: [sat], from: "02:00", to: "05:00", zone: Europe/Berlin}]`: "",
 	} {
-		_, problems := Parse("c.yaml", []byte(good+"  upkeep: {"+text+"}\n"))
+		_, problems := parseAndFollow(t, []byte(good+"  upkeep: {"+text+"}\n"))
 		got := ""
 		for _, p := range problems {
 			if strings.HasPrefix(p.Path, "spec.upkeep") {
@@ -72,7 +72,7 @@ func TestUpkeepIsChecked(t *testing.T) {
 func TestUpkeepInTheManual(t *testing.T) {
 	page, err := os.ReadFile("../../docs/operations.md")
 	example := regexp.MustCompile(`\n      upkeep:\n(.+\n)+`).Find(page)
-	c, problems := Parse("c.yaml", []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
+	c, problems := parseAndFollow(t, []byte(good+strings.ReplaceAll(string(example), "\n    ", "\n")))
 	if err := errors.Join(err, Err(problems)); err != nil || c.Spec.Upkeep.Snapshots.S3.SecretAccessKey.Reveal() != "example" {
 		t.Fatalf("%v\n%s", err, example)
 	}

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 )
@@ -25,7 +24,7 @@ type validator struct {
 func (v *validator) validate(server bool) {
 	v.name("metadata.name", v.Metadata.Name)
 	if id := v.Spec.ID; id != "" && !isHex(id, 32) {
-		v.errorf("spec.id", "generate one with `userdata init` or `openssl rand -hex 16`", "%q must be 32 lower-case hex digits", abbreviate(id))
+		v.errorf("spec.id", use(nearHex(id, 32), "generate one with `userdata init` or `openssl rand -hex 16`"), "%q must be 32 lower-case hex digits", abbreviate(id))
 	}
 	v.secret(server)
 	v.servers()
@@ -70,7 +69,7 @@ func (v *validator) secret(server bool) {
 		given = append(given, "file")
 	}
 	if len(given) > 1 {
-		v.errorf("spec.secretFrom", "keep one of them", "%s are mutually exclusive", strings.Join(given, " and "))
+		v.errorf("spec.secretFrom", keepOne("spec.secretFrom", given), "%s are mutually exclusive", strings.Join(given, " and "))
 	}
 	_, present := v.values["secret"]
 	switch {
@@ -89,14 +88,14 @@ func (v *validator) secret(server bool) {
 	case !server:
 		v.errorf("acceptSecret", "remove it; `bootstrap rotate` writes it on servers", "must not be set in the cluster file, which is meant to be shared")
 	case err != nil:
-		v.errorf("acceptSecret", "remove it, and run bootstrap rotate accept again", "%v", err)
+		v.errorf("acceptSecret", "remove it; then run `bootstrap rotate accept` again", "%v", err)
 	case v.AcceptSecret == v.Secret:
 		v.errorf("acceptSecret", "remove it", "must differ from the cluster secret")
 	}
 	_, token := v.values["apiToken"]
 	switch wanted := len(v.Spec.PacketAPIs()) > 0; {
 	case !server && token:
-		v.errorf("apiToken", "move it to a separate file and pass that with `userdata render --api-token FILE`", "must not be set in the cluster file, which is meant to be shared")
+		v.errorf("apiToken", "remove it; save the token in a separate file, and pass that with `userdata render --api-token FILE`", "must not be set in the cluster file, which is meant to be shared")
 	case server && wanted && !token:
 		v.missing("apiToken", "required for packetAPI discovery; add it with `userdata render --api-token FILE`")
 	case server && token:
@@ -112,26 +111,35 @@ func (v *validator) servers() {
 	_, hasN := v.values[expect]
 	_, hasK := v.values[planes]
 	if hasN && (n < 1 || n > 1000) {
-		v.errorf(expect, "must be between 1 and 1000; count all servers that receive this user-data, including workers", "invalid number of servers: %d", n)
+		v.errorf(expect, fmt.Sprintf("use %d, or the number of all servers that receive this user-data, including workers", min(max(k, v.Spec.describedServers(), 1), 1000)),
+			"invalid number of servers: %d; must be between 1 and 1000", n)
+	}
+	few := "use 1"
+	if n >= 3 {
+		few += ", or 3 to tolerate one failure"
 	}
 	switch {
 	case !hasK:
 	case k < 1:
-		v.errorf(planes, "use 1, or 3 to tolerate one failure", "invalid number of control planes: %d", k)
+		v.errorf(planes, few, "invalid number of control planes: %d", k)
 	case hasN && n >= 1 && k > n && !v.formed && v.fine(expect):
-		v.errorf(planes, fmt.Sprintf("spec.servers.expect includes control planes and workers: increase it to at least %d, or lower controlPlanes; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`", k), "%d control planes, but only %s expected", k, are(n, "server"))
+		hint := fmt.Sprintf("use %d", planesFor(n))
+		if k == planesFor(k) && (v.Spec.Platform != PlatformStatic || v.Spec.describedServers() >= k) {
+			hint = fmt.Sprintf("set %s: %d, or %s", expect, k, hint)
+		}
+		v.errorf(planes, hint+"; expect counts control planes and workers; to grow an existing cluster, use `bootstrap apply` and `userdata render --join`", "%d control planes, but only %s expected", k, are(n, "server"))
 	case k == 2:
-		v.errorf(planes, "use 1, or 3 to tolerate one failure", "2 control planes are less reliable than 1: etcd loses quorum if either fails")
+		v.errorf(planes, few, "2 control planes are less reliable than 1: etcd loses quorum if either fails")
 	case k > 7:
-		v.errorf(planes, "use 1, 3, 5 or 7, and use the remaining servers as workers", "%d control planes would slow down etcd: every write must be acknowledged by a majority", k)
+		v.errorf(planes, "use 7, or 5, or 3; the remaining servers become workers", "%d control planes would slow down etcd: every write must be acknowledged by a majority", k)
 	case k%2 == 0:
-		v.warnf(planes, fmt.Sprintf("%d control planes tolerate the same number of failures", k-1), "%d control planes: an even number does not improve fault tolerance", k)
+		v.warnf(planes, fmt.Sprintf("use %d, which tolerates the same number of failures", k-1), "%d control planes: an even number does not improve fault tolerance", k)
 	}
 	if after := v.Spec.Servers.Replace.After; after != 0 && (after < time.Minute || after > 24*time.Hour) {
 		v.errorf("spec.servers.replace.after", "must be between 1m and 24h, because gossip needs a minute to confirm that a server is down; the default is 10m", "%s is out of range", after)
 	}
 	if v.Spec.Servers.Quorum == QuorumMajority {
-		v.warnf("spec.servers.quorum", "use quorum: safe, which tolerates up to about a third of the servers being wiped or surplus", "with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters")
+		v.warnf("spec.servers.quorum", "use safe, which tolerates up to about a third of the servers being wiped or surplus", "with a majority quorum, a single server losing its disk during cluster formation can result in two separate clusters")
 	}
 }
 
@@ -139,23 +147,17 @@ func (v *validator) eligible(server bool) {
 	const at = "spec.servers.eligible"
 	e := v.Spec.Servers.Eligible
 	founding := !server && !v.formed // afterwards a rule may well select nobody
-	var given []string
-	for key, is := range map[string]bool{"tag": e.Tag != "", "hostname": e.Hostname != "", "list": len(e.List) > 0, "all": e.All, "none": e.None} {
-		if is {
-			given = append(given, key)
-		}
-	}
-	slices.Sort(given)
+	given := keysSet(map[string]bool{"tag": e.Tag != "", "hostname": e.Hostname != "", "list": len(e.List) > 0, "all": e.All, "none": e.None})
 	if len(given) > 1 {
-		v.errorf(at, "keep one of them", "%s are mutually exclusive", strings.Join(given, " and "))
+		v.errorf(at, keepOne(at, given), "%s are mutually exclusive", strings.Join(given, " and "))
 	}
 	if e.None && !server {
 		v.errorf(at+".none", "remove it; `userdata render --role worker` writes it for servers that must be workers", "no server is eligible to be a control plane, so the cluster cannot form")
 	}
 	if _, err := path.Match(e.Hostname, ""); err != nil {
-		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q is not a valid pattern", e.Hostname)
+		v.errorf(at+".hostname", use(nearPattern(e.Hostname), "for example cp-* or node-[1-3]"), "%q is not a valid pattern", e.Hostname)
 	} else if letter := foreign(e.Hostname); letter != "" && founding {
-		v.errorf(at+".hostname", "for example cp-* or node-[1-3]", "%q matches no server: node names cannot contain %q", abbreviate(e.Hostname), letter)
+		v.errorf(at+".hostname", use(nearPattern(e.Hostname), "for example cp-* or node-[1-3]"), "%q matches no server: node names cannot contain %q", abbreviate(e.Hostname), letter)
 	}
 	v.distinct(at+".list", e.List)
 	n := len(e.List)
@@ -163,7 +165,7 @@ func (v *validator) eligible(server bool) {
 		n = v.nodes(at+".list", e.List)
 	}
 	if k := v.Spec.Servers.ControlPlanes; len(e.List) > 0 && n < k {
-		v.errorf(at+".list", "list more servers, or lower controlPlanes", "lists %s, but controlPlanes is %d", count(n, "server"), k)
+		v.errorf(at+".list", tooFewEligible(n), "lists %s, but controlPlanes is %d", count(n, "server"), k)
 	}
 }
 
@@ -171,19 +173,19 @@ func (v *validator) electors() {
 	const at = "spec.servers.electors"
 	for i, id := range v.Spec.Servers.Electors {
 		if !isHex(id, 32) {
-			v.errorf(index(at, i), "see the hw field in `bootstrap status -o json` on the server", "%q is not a valid hardware ID: must be 32 lower-case hex digits", abbreviate(id))
+			v.errorf(index(at, i), use(nearHex(id, 32), "see the hw field in `bootstrap status -o json` on the server"), "%q is not a valid hardware ID: must be 32 lower-case hex digits", abbreviate(id))
 		}
 	}
 	v.distinct(at, v.Spec.Servers.Electors)
 	if n := v.Spec.Servers.Expect; n > 0 && len(v.Spec.Servers.Electors) > n && v.fine("spec.servers.expect") {
-		v.errorf(at, "list founding servers only", "lists %s, but only %s expected", count(len(v.Spec.Servers.Electors), "elector"), are(n, "server"))
+		v.errorf(at, fmt.Sprintf("remove %s; only founding servers can be electors", index(at, len(v.Spec.Servers.Electors)-1)), "lists %s, but only %s expected", count(len(v.Spec.Servers.Electors), "elector"), are(n, "server"))
 	}
 }
 
 func (v *validator) join() {
 	const at = "spec.join.ca"
 	if ca := v.Spec.Join.CA; ca != "" && !IsCAHash(ca) {
-		v.errorf(at, caHashHint, "%q is not a valid CA hash", abbreviate(ca))
+		v.errorf(at, use(nearKeyHash(ca), caHashHint), "%q is not a valid CA hash", abbreviate(ca))
 	}
 }
 
@@ -200,7 +202,7 @@ func (v *validator) source() {
 	m := v.Spec.MetadataSource
 	if v.Spec.Platform == PlatformStatic {
 		if _, ok := v.values[at]; ok {
-			v.errorf(at, "remove it, or set platform: packet", "is not used with platform: static")
+			v.errorf(at, "remove it, or set platform to the type of your metadata service", "is not used with platform: static")
 		}
 		return
 	}
@@ -210,7 +212,7 @@ func (v *validator) source() {
 	if m.URL == "" && v.Spec.Platform == PlatformPacket {
 		v.missing(at+".url", "set the base URL of your metadata service, such as url: http://169.254.169.254; servers read URL/metadata")
 	} else if u, err := url.Parse(m.URL); m.URL != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "") {
-		v.errorf(at+".url", "for example http://169.254.169.254", "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(m.URL))
+		v.errorf(at+".url", use(strings.TrimSuffix(nearURL(m.URL, "http", "https"), "/metadata"), "for example http://169.254.169.254"), "%q must be an http or https URL with a host and no credentials, query or fragment", abbreviate(m.URL))
 	} else if strings.HasSuffix(strings.TrimRight(u.Path, "/"), "/metadata") {
 		v.errorf(at+".url", "use "+strings.TrimSuffix(strings.TrimRight(m.URL, "/"), "/metadata"), "%q must be the base URL, because muster appends /metadata", m.URL)
 	}
@@ -234,7 +236,7 @@ var label = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 // name checks a DNS label, empty ones are reported as missing elsewhere.
 func (v *validator) name(path, name string) {
 	if name != "" && !label.MatchString(name) {
-		v.errorf(path, "use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp", "%q is not a valid DNS label", abbreviate(name))
+		v.errorf(path, use(nearLabel(name), "use at most 63 lower-case letters, digits and hyphens, not starting or ending with a hyphen, such as k8s-bgp"), "%q is not a valid DNS label", abbreviate(name))
 	}
 }
 
@@ -245,7 +247,7 @@ func (v *validator) distinct(path string, list []string) {
 		if j, twice := first[s]; !twice {
 			first[s] = i
 		} else if s != "" {
-			v.errorf(index(path, i), "remove it", "%q is listed twice, first as element %d", abbreviate(s), j)
+			v.errorf(index(path, i), "remove it", "%q is listed twice, first as element %s", abbreviate(s), v.writtenIndex(path, j))
 		}
 	}
 }

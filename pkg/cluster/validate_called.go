@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"sync"
 )
 
@@ -124,15 +123,14 @@ func (v *validator) calledInRanges(hosts []calledHost) {
 
 // rangeHint suggests a replacement for the pod or Service range p that contains none of the hosts.
 func (v *validator) rangeHint(what string, p netip.Prefix, hosts []calledHost) string {
-	spans, k := v.spans(), v.Spec.Kubernetes
+	spans := v.spans()
 	for _, h := range hosts {
 		spans = append(spans, span{what: h.what, prefix: single(h.addr)})
 	}
-	free, ok := freeRange(what, v.Spec.Servers.Expect, spans)
-	if !ok || v.formed || !slices.Equal(k.Families(), []int{4}) {
-		return "use an address outside " + p.String()
+	if hint := v.replaceRange(what, familyOf(p.Addr()), spans); hint != "" && !v.formed {
+		return hint
 	}
-	return fmt.Sprintf("set spec.kubernetes.%s: [%s]", map[string]string{podRange: "podSubnets", serviceRange: "serviceSubnets"}[what], free)
+	return "use an address outside " + p.String()
 }
 
 // calledServer warns about a host that is one of the cluster's own servers.

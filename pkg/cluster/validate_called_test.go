@@ -8,7 +8,7 @@ import (
 // TestCalled: what servers call lies in no range of pods and Services. A server's own file,
 // and that of a cluster which has formed, are taken as they are.
 func TestCalled(t *testing.T) {
-	const rest = "overlaps service range 192.168.0.0/16, defined on line 17 (set kubernetes.serviceSubnets to a range that does not overlap any other, such as [10.96.0.0/16])"
+	const rest = "overlaps service range 192.168.0.0/16, defined on line 17 (set spec.kubernetes.serviceSubnets: [10.96.0.0/16])"
 	for _, tt := range []struct{ old, new, want string }{
 		{`"http://169.254.169.254"`, `"http://192.168.1.10:8080"`, "spec.metadata.url: metadata service 192.168.1.10 " + rest},
 		{`"http://169.254.169.254"`, `"http://metadata.example.net"`, ""},
@@ -18,7 +18,7 @@ func TestCalled(t *testing.T) {
 		{"  discovery:\n", "  static: [{match: {address: 192.168.1.12}, tags: [a]}]\n  discovery:\n", "spec.static[0].match.address: server 192.168.1.12 overlaps service range"},
 	} {
 		file := strings.Replace(good, tt.old, tt.new, 1)
-		_, problems := Parse("c.yaml", []byte(file))
+		_, problems := parseAndFollow(t, []byte(file))
 		var errors []string
 		for _, p := range problems {
 			if p.Severity == SeverityError {
@@ -42,7 +42,7 @@ func TestStaticNames(t *testing.T) {
 		"cp_1":      `"cp_1" is not a valid node name: invalid character '_'`,
 		"localhost": `"localhost" is not unique`,
 	} {
-		_, problems := Parse("c.yaml", []byte(strings.Replace(staticFile, "      hostname: cp1", "      hostname: "+hostname, 1)))
+		_, problems := parseAndFollow(t, []byte(strings.Replace(staticFile, "      hostname: cp1", "      hostname: "+hostname, 1)))
 		if err := Err(problems); (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want %q", hostname, err, want)
 		}

@@ -48,7 +48,7 @@ func (v *validator) containerd() {
 		}
 		switch plugin {
 		case oldMonitor:
-			v.warnf(at, "use "+monitor, "has no effect: containerd 2 renamed this plugin to %s", monitor)
+			v.warnf(at, "rename it to "+monitor, "has no effect: containerd 2 renamed this plugin to %s", monitor)
 			continue
 		case oldCRI, "cri":
 			v.oldCRI(at, settings)
@@ -96,7 +96,7 @@ func (v *validator) mirrors(at string, settings map[string]any) bool {
 	}
 	const hint = "use spec.registries, or " + criImages + ": {registry: {config_path: \"\", mirrors: …}}"
 	if strings.HasSuffix(at, criImages) {
-		v.errorf(at+".registry.mirrors", hint, "containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so image pulls would fail on every server")
+		v.errorf(at+".registry.mirrors", "remove it; spec.registries configures mirrors, and config_path: \"\" next to this key turns that off", "containerd rejects mirrors together with config_path, which muster sets to /etc/containerd/certs.d, so image pulls would fail on every server")
 	} else {
 		v.warnf(at+".registry.mirrors", hint, "has no effect: containerd 2 moved registry settings to %s, and rejects mirrors together with config_path, which muster sets", criImages)
 	}

@@ -23,12 +23,12 @@ func (v *validator) kubeadmOptions() {
 	k := v.Spec.Kubernetes
 	for i, name := range k.CertSANs {
 		if _, err := netip.ParseAddr(name); err != nil && !isDomain(strings.TrimPrefix(name, "*.")) {
-			v.errorf(index(at+".certSANs", i), "for example api.example.net or 10.0.0.5", "%q is not a valid DNS name or IP address", abbreviate(name))
+			v.errorf(index(at+".certSANs", i), use(nearHost(name), "for example api.example.net or 10.0.0.5"), "%q is not a valid DNS name or IP address", abbreviate(name))
 		}
 	}
 	v.distinct(at+".certSANs", k.CertSANs)
 	if r := k.ImageRepository; r != "" && !imageRepository.MatchString(r) {
-		v.errorf(at+".imageRepository", "for example mirror.example.net/k8s", "%q is not a valid image repository: must not have a scheme, a tag or a trailing slash", abbreviate(r))
+		v.errorf(at+".imageRepository", use(nearRepository(r), "for example mirror.example.net/k8s"), "%q is not a valid image repository: must not have a scheme, a tag or a trailing slash", abbreviate(r))
 	}
 	for _, c := range []struct {
 		key, program string
@@ -73,21 +73,37 @@ func (v *validator) extraArgs(at, program string, args []ExtraArg, own []ownArgs
 		switch {
 		case a.Name == "":
 		case !argument.MatchString(a.Name):
-			v.errorf(p+".name", "use {name: v, value: \"4\"} for --v=4", "%q is not a valid flag name", abbreviate(a.Name))
+			v.errorf(p+".name", flagHint(p, a), "%q is not a valid flag name", abbreviate(a.Name))
 		case why != "":
-			v.errorf(p, why, "--%s is managed by muster or kubeadm and cannot be overridden", a.Name)
+			v.errorf(p, "remove it; "+why, "--%s is managed by muster or kubeadm and cannot be overridden", a.Name)
 		case a.Name == "authorization-mode" && !containsAll(a.Value, "Node", "RBAC"):
-			v.errorf(p+".value", "for example Node,RBAC,Webhook", "%q must include Node and RBAC, or servers cannot join", abbreviate(a.Value))
+			v.errorf(p+".value", use(strings.Join(append([]string{"Node", "RBAC"}, without(a.Value, "Node", "RBAC")...), ","), "use Node,RBAC"), "%q must include Node and RBAC, or servers cannot join", abbreviate(a.Value))
 		case a.Name == "enable-admission-plugins" && !containsAll(a.Value, "NodeRestriction"):
-			v.errorf(p+".value", "use NodeRestriction,"+a.Value, "%q must include NodeRestriction, which kubeadm enables to prevent workers from modifying other nodes", abbreviate(a.Value))
+			v.errorf(p+".value", use(strings.Join(append([]string{"NodeRestriction"}, without(a.Value, "NodeRestriction")...), ","), "use NodeRestriction"), "%q must include NodeRestriction, which kubeadm enables to prevent workers from modifying other nodes", abbreviate(a.Value))
 		case a.Name == "disable-admission-plugins" && containsAll(a.Value, "NodeRestriction"):
-			v.errorf(p+".value", "remove it from the list", "NodeRestriction is enabled by kubeadm, and the API server fails to start if a plugin is both enabled and disabled")
+			v.errorf(p+".value", use(strings.Join(without(a.Value, "NodeRestriction"), ","), "remove "+p), "NodeRestriction is enabled by kubeadm, and the API server fails to start if a plugin is both enabled and disabled")
 		case a.Name == "service-node-port-range" && v.Spec.Network.Firewall.Mode != FirewallOff:
 			v.warnf(p, "keep NodePorts in the default range, or protect the other ports yourself", "muster's firewall only protects NodePorts 30000 to 32767")
 		default:
 			v.warnf(p, unchecked, "--%s is passed to %s without validation", a.Name, program)
 		}
 	}
+}
+
+// flagHint is the hint for a flag name that is mistyped or includes the value.
+func flagHint(at string, a ExtraArg) string {
+	if name, value, ok := strings.Cut(bare(a.Name), "="); ok && nearLabel(name) != "" && !confidential.MatchString(name) {
+		return fmt.Sprintf("set %s: {name: %s, value: %q}", at, yamlWord(nearLabel(name)), value)
+	}
+	name, _, _ := strings.Cut(a.Name, "=")
+	return use(nearLabel(name), "remove "+at)
+}
+
+// without returns the elements of a comma-separated list, except for the given words in any case.
+func without(list string, words ...string) []string {
+	return slices.DeleteFunc(splitCommas(list+","), func(element string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return strings.EqualFold(word, element) })
+	})
 }
 
 func containsAll(list string, words ...string) bool {
@@ -121,22 +137,22 @@ func (v *validator) extraVolumes(at string, volumes []ExtraVolume) {
 		p := index(at, i)
 		v.name(p+".name", x.Name)
 		if slices.Contains(kubeadmVolumes, x.Name) {
-			v.errorf(p+".name", "use another name", "volume name %q is reserved by kubeadm", x.Name)
+			v.errorf(p+".name", renamed(x.Name, i), "volume name %q is reserved by kubeadm", x.Name)
 		}
 		if x.Name != "" && names[x.Name] {
-			v.errorf(p+".name", "must be unique for each volume", "%q is used twice", abbreviate(x.Name))
+			v.errorf(p+".name", renamed(x.Name, i), "%q is used twice", abbreviate(x.Name))
 		}
 		if x.MountPath != "" && mounts[x.MountPath] {
-			v.errorf(p+".mountPath", "must be unique for each volume", "%q is used twice", abbreviate(x.MountPath))
+			v.errorf(p+".mountPath", "remove "+p+", or use another path", "%q is used twice", abbreviate(x.MountPath))
 		}
 		names[x.Name], mounts[x.MountPath] = true, true
 		for key, given := range map[string]string{"hostPath": x.HostPath, "mountPath": x.MountPath} {
 			if given != "" && (!path.IsAbs(given) || path.Clean(given) != strings.TrimSuffix(given, "/") || given == "/") {
-				v.errorf(p+"."+key, "for example /etc/webhook", "%q must be the absolute path of a file or directory", abbreviate(given))
+				v.errorf(p+"."+key, use(nearAbsolute(given, "/etc"), "for example /etc/webhook"), "%q must be the absolute path of a file or directory", abbreviate(given))
 			}
 		}
 		if m := path.Clean(x.MountPath); strings.HasPrefix("/etc/kubernetes/pki/", m+"/") && path.IsAbs(m) {
-			v.errorf(p+".mountPath", "use another path", "%s would hide the cluster's certificates from the component", m)
+			v.errorf(p+".mountPath", "use /etc/kubernetes/"+or(nearLabel(x.Name), "extra")+"-volume, or another path", "%s would hide the cluster's certificates from the component", m)
 		}
 		if dir := below(x.MountPath, kubeadmReadOnly); dir != "" && x.HostPath != x.MountPath && !strings.HasPrefix(at, "spec.kubernetes.scheduler.") {
 			v.warnf(p+".mountPath", "use another path, or put the file in "+dir+" on the servers; that directory is already mounted in the component's pod",
@@ -144,7 +160,11 @@ func (v *validator) extraVolumes(at string, volumes []ExtraVolume) {
 		}
 		made := x.PathType == "" || strings.HasSuffix(x.PathType, "OrCreate") || x.PathType == "Socket"
 		if !made && below(x.HostPath, volatile) != "" {
-			v.errorf(p+".hostPath", "move it to a persistent path in the server image, or set pathType: "+x.PathType+"OrCreate", "%s does not persist across reboots, and the component cannot start without it", abbreviate(x.HostPath))
+			hint := "remove " + p + ".pathType"
+			if x.PathType == "File" || x.PathType == "Directory" {
+				hint = "set " + p + ".pathType: " + x.PathType + "OrCreate"
+			}
+			v.errorf(p+".hostPath", hint+", or use a persistent path in the server image", "%s does not persist across reboots, and the component cannot start without it", abbreviate(x.HostPath))
 		}
 	}
 }
@@ -198,10 +218,10 @@ func (v *validator) audit() {
 	const at = "spec.kubernetes.audit"
 	a := v.Spec.Kubernetes.Audit
 	if _, given := v.values[at]; given && len(a.Policy.Rules) == 0 {
-		v.missing(at+".policy.rules", "for example policy: {rules: [{level: Metadata}]}")
+		v.missing(at+".policy.rules", "for example rules: [{level: Metadata}]")
 	}
 	if a.Log != "" && (!path.IsAbs(a.Log) || path.Clean(a.Log) != a.Log || strings.HasPrefix(a.Log, "/etc/") || path.Dir(a.Log) == "/") {
-		v.errorf(at+".log", "for example /var/log/kubernetes/audit.log", "%q must be the absolute path of a file in a log directory", abbreviate(a.Log))
+		v.errorf(at+".log", use(path.Join("/var/log/kubernetes", or(nearWord(path.Base(a.Log)), "audit.log")), ""), "%q must be the absolute path of a file in a log directory", abbreviate(a.Log))
 	}
 	for key, limit := range map[string]int{".maxAge": a.MaxAge, ".maxBackups": a.MaxBackups, ".maxSize": a.MaxSize} {
 		if _, given := v.values[at+key]; given && limit == 0 && v.fine(at+key) {
@@ -213,19 +233,19 @@ func (v *validator) audit() {
 		p := index(at+".policy.rules", i)
 		v.auditStages(p+".omitStages", r.OmitStages)
 		if len(r.NonResourceURLs) > 0 && (len(r.Resources) > 0 || len(r.Namespaces) > 0) {
-			v.errorf(p+".nonResourceURLs", "split it into two rules", "a rule cannot apply to both resources and non-resource URLs")
+			v.errorf(p+".nonResourceURLs", "remove it; non-resource URLs need a rule of their own", "a rule cannot apply to both resources and non-resource URLs")
 		}
 		for j, u := range r.NonResourceURLs {
 			if u != "*" && (!strings.HasPrefix(u, "/") || strings.Contains(strings.TrimSuffix(u, "*"), "*")) {
-				v.errorf(index(p+".nonResourceURLs", j), "for example /healthz*", "%q must begin with / and may contain * only at the end", abbreviate(u))
+				v.errorf(index(p+".nonResourceURLs", j), use("/"+strings.TrimLeft(strings.SplitAfter(u, "*")[0], "/"), "for example /healthz*"), "%q must begin with / and may contain * only at the end", abbreviate(u))
 			}
 		}
 		for j, x := range r.Resources {
 			if strings.Contains(x.Group, "/") {
-				v.errorf(fmt.Sprintf("%s.resources[%d].group", p, j), "omit the version", "%q is not a valid API group", abbreviate(x.Group))
+				v.errorf(fmt.Sprintf("%s.resources[%d].group", p, j), use(strings.Split(x.Group, "/")[0], "remove it"), "%q is not a valid API group", abbreviate(x.Group))
 			}
 			if len(x.ResourceNames) > 0 && len(x.Resources) == 0 {
-				v.missing(fmt.Sprintf("%s.resources[%d].resources", p, j), "required when resourceNames is set")
+				v.missing(fmt.Sprintf("%s.resources[%d].resources", p, j), "for example resources: [configmaps]; resourceNames requires it")
 			}
 		}
 	}
@@ -234,7 +254,7 @@ func (v *validator) audit() {
 func (v *validator) auditStages(at string, stages []string) {
 	for i, s := range stages {
 		if !slices.Contains(auditStages, s) {
-			v.errorf(index(at, i), "allowed: "+strings.Join(auditStages, ", "), "%q is not a valid audit stage", abbreviate(s))
+			v.errorf(index(at, i), allowedHint(s, auditStages), "%q is not a valid audit stage", abbreviate(s))
 		}
 	}
 }
@@ -254,7 +274,7 @@ func (v *validator) oidc() {
 		v.missing(at+".clientID", "for example clientID: kubernetes")
 	}
 	if o.GroupsClaim != "" && o.GroupsPrefix == "" {
-		v.warnf(at+".groupsClaim", "add groupsPrefix: \"oidc:\"", "any user in a provider group named system:masters becomes a cluster administrator")
+		v.warnf(at+".groupsClaim", "set "+at+`.groupsPrefix: "oidc:"`, "any user in a provider group named system:masters becomes a cluster administrator")
 	}
 	if o.CA != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(o.CA)) {
 		v.errorf(at+".ca", "paste the file that begins with -----BEGIN CERTIFICATE-----", "is not a valid PEM certificate")

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -27,14 +29,18 @@ func (v *validator) kubernetes() {
 	}
 	for l := range strings.SplitSeq(k.DNSDomain, ".") {
 		if !label.MatchString(l) {
-			v.errorf(at+".dnsDomain", "for example cluster.local", "%q is not a valid domain name", abbreviate(k.DNSDomain))
+			v.errorf(at+".dnsDomain", use(nearDomain(k.DNSDomain), "for example cluster.local"), "%q is not a valid domain name", abbreviate(k.DNSDomain))
 			break
 		}
 	}
 	v.families(at+".podSubnets", k.PodSubnets)
 	v.families(at+".serviceSubnets", k.ServiceSubnets)
 	if pods, services := familiesOf(k.PodSubnets), familiesOf(k.ServiceSubnets); pods != "" && services != "" && pods != services {
-		v.errorf(at+".serviceSubnets", "both lists must have the same address families in the same order", "address families do not match: serviceSubnets has %s, but podSubnets has %s", services, pods)
+		families := k.Families()
+		if v.given(at + ".podSubnets") {
+			families = Kubernetes{ServiceSubnets: k.PodSubnets}.Families()
+		}
+		v.errorf(at+".serviceSubnets", v.rangesFor(families[:min(len(families), 2)]...)+"; both lists must have the same address families in the same order", "address families do not match: serviceSubnets has %s, but podSubnets has %s", services, pods)
 	}
 	if v.nodePrefixLength() {
 		for i, p := range k.PodSubnets {
@@ -50,22 +56,30 @@ func (v *validator) kubernetes() {
 // one that is.
 func wrongVersion(version string) (message, hint string) {
 	m := release.FindStringSubmatch(version)
-	if m == nil && release.MatchString("v"+version) {
-		if _, hint = wrongVersion("v" + version); hint == "" {
-			hint = "use v" + version
-		}
-		return fmt.Sprintf("%q must begin with v", version), hint
-	} else if m == nil {
-		return fmt.Sprintf("%q is not a valid version", abbreviate(version)), "use a full version such as v1.36.3; supported: " + AcceptedVersions
+	if m == nil {
+		return fmt.Sprintf("%q is not a valid version", abbreviate(version)), supportedVersion(version)
 	}
 	minor, _ := strconv.Atoi(m[1]) // at most three digits
 	patch, _ := strconv.Atoi(m[2])
 	if oldest, known := oldestPatch[minor]; !known {
-		return version + " is not supported by this release of muster", "supported: " + AcceptedVersions
+		return version + " is not supported by this release of muster", supportedVersion(version)
 	} else if patch < oldest {
 		return version + " is too old: in this version, kubeadm init waits for the endpoint, which is unreachable until init completes", fmt.Sprintf("use v1.%d.%d or a later patch release", minor, oldest)
 	}
 	return "", ""
+}
+
+// supportedVersion is the hint with the supported version that is closest to the text.
+func supportedVersion(text string) string {
+	minor, patch := 36, 3
+	if m := release.FindStringSubmatch(nearVersion(text)); m != nil {
+		minors := slices.Sorted(maps.Keys(oldestPatch))
+		written, _ := strconv.Atoi(m[1])
+		if minor, patch = min(max(written, minors[0]), minors[len(minors)-1]), 0; minor == written {
+			patch, _ = strconv.Atoi(m[2])
+		}
+	}
+	return fmt.Sprintf("use v1.%d.%d; supported: %s", minor, max(patch, oldestPatch[minor]), AcceptedVersions)
 }
 
 // families checks that a list has at most one range of each address family, and
@@ -80,7 +94,7 @@ func (v *validator) families(path string, list []netip.Prefix) {
 			v.errorf(index(path, i), "use "+p.Masked().String(), "%s has host bits set", p)
 		}
 		if j, twice := first[p.Addr().Is4()]; twice {
-			v.errorf(index(path, i), "keep one range that is large enough", "is a second range of the same family as %s; Kubernetes allows only one range per address family", list[j])
+			v.errorf(index(path, i), "remove it", "is a second range of the same family as %s; Kubernetes allows only one range per address family", list[j])
 		} else {
 			first[p.Addr().Is4()] = i
 		}
@@ -108,7 +122,7 @@ func (v *validator) podCapacity(path string, p netip.Prefix) {
 		return
 	}
 	share := v.Spec.Kubernetes.NodeMask(p)
-	n := v.Spec.Servers.Expect
+	n := min(v.Spec.Servers.Expect, 1000) // more is an error of its own
 	room := nodeCapacity(p, share)
 	need := share
 	for need > 0 && 1<<(share-need) < n {
@@ -121,9 +135,9 @@ func (v *validator) podCapacity(path string, p netip.Prefix) {
 	case explicit && room < n && longer <= limits[1] && v.fine("spec.servers.expect"):
 		v.errorf(at, fmt.Sprintf("use %d, or a larger range in podSubnets", longer), "with a /%d for each node, %s has room for %s, but %s expected", share, p, count(room, "node"), are(n, "server"))
 	case p.Bits() < share-nodeBits:
-		v.errorf(path, fmt.Sprintf("use a /%d to /%d", share-nodeBits, share), "%s is too large: kube-controller-manager supports at most 65,536 node subnets of size /%d", p, share)
+		v.errorf(path, resized(p, share-nodeBits)+" or a smaller range", "%s is too large: kube-controller-manager supports at most 65,536 node subnets of size /%d", p, share)
 	case room < n && v.fine("spec.servers.expect"):
-		v.errorf(path, fmt.Sprintf("each node is allocated a /%d: use a /%d or larger", share, need), "%s has room for %s, but %s expected", p, count(room, "node"), are(n, "server"))
+		v.errorf(path, fmt.Sprintf("%s or a larger range; each node is allocated a /%d", resized(p, need), share), "%s has room for %s, but %s expected", p, count(room, "node"), are(n, "server"))
 	}
 }
 
@@ -154,9 +168,9 @@ func (v *validator) serviceSize(path string, p netip.Prefix) {
 	}
 	bits := p.Addr().BitLen()
 	if p.Bits() < bits-20 {
-		v.errorf(path, fmt.Sprintf("use a /%d or smaller", bits-20), "%s is too large: kube-apiserver supports at most 2^20 Service addresses", p)
+		v.errorf(path, resized(p, bits-20)+" or a smaller range", "%s is too large: kube-apiserver supports at most 2^20 Service addresses", p)
 	} else if p.Bits() > bits-4 {
-		v.errorf(path, fmt.Sprintf("use a /%d or larger", bits-4), "%s is too small: the DNS Service uses the tenth address", p)
+		v.errorf(path, resized(p, bits-4)+" or a larger range", "%s is too small: the DNS Service uses the tenth address", p)
 	}
 }
 

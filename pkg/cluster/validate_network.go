@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -38,7 +36,11 @@ func (v *validator) endpoint() {
 		if e.External {
 			v.missing(at+".address", "for example address: api.example.net:6443")
 		} else if k := v.Spec.Servers.ControlPlanes; k > 1 && v.fine("spec.servers.controlPlanes") {
-			v.missing(at, fmt.Sprintf("%d control planes require a shared address: set endpoint: IP:6443 with an IP from network.elasticIPs, or use {address: host:port, external: true}", k))
+			hint := "set " + at + ": " + externalEndpoint("api.example.net:6443") + " with the name of your load balancer, or use an Elastic IP"
+			if own := v.elasticEndpoint(""); own != "" {
+				hint = "set " + at + ": " + own
+			}
+			v.missing(at, fmt.Sprintf("%s; %d control planes require a shared address", hint, k))
 		}
 		return
 	}
@@ -51,7 +53,7 @@ func (v *validator) endpoint() {
 	if !isIP {
 		for l := range strings.SplitSeq(host, ".") {
 			if !label.MatchString(l) {
-				v.errorf(at, "use an IP address, or a lower-case name such as api.example.net", "%q is not a valid IP address or DNS name", abbreviate(host))
+				v.errorf(at, v.endpointHint(e.Address), "%q is not a valid IP address or DNS name", abbreviate(host))
 				return
 			}
 		}
@@ -62,25 +64,28 @@ func (v *validator) endpoint() {
 	}
 	v.announced(at, host, a)
 	if port != apiPort {
-		v.errorf(at, fmt.Sprintf("use %s", net.JoinHostPort(host, "6443")), "invalid port %d: the API servers listen on %d, and Elastic IPs do not translate ports", port, apiPort)
+		v.errorf(at, use(net.JoinHostPort(host, "6443"), ""), "invalid port %d: the API servers listen on %d, and Elastic IPs do not translate ports", port, apiPort)
 	}
 }
 
 // endpointHint is how to write an endpoint that is no host:port.
 func (v *validator) endpointHint(address string) string {
-	host, port := address, strconv.Itoa(apiPort)
-	if u, err := url.Parse(address); err == nil && u.Host != "" {
-		host, port = u.Hostname(), or(u.Port(), port)
+	host, port := nearHost(address), strconv.Itoa(apiPort)
+	written, _, _ := strings.Cut(schemePart.ReplaceAllString(bare(address), ""), "/")
+	if a, ok := strings.CutSuffix(written, ":6443"); ok && nearAddress(a) != "" { // IPv6 without brackets
+		host = nearAddress(a)
 	}
-	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	if err != nil && !label.MatchString(strings.Split(host, ".")[0]) {
-		return "for example 147.75.194.92:6443, [2604:1380::1]:6443 or {address: api.example.net:6443, external: true}"
+	if _, p, ok := (Endpoint{Address: lookalikes.Replace(written)}).HostPort(); ok {
+		port = strconv.Itoa(int(p))
 	}
-	whole := net.JoinHostPort(strings.Trim(host, "[]"), port)
-	if err == nil && slices.ContainsFunc(v.Spec.Network.ElasticIPs, func(e ElasticIP) bool { return e.Address.Addr() == a }) {
-		return "use " + whole
+	elastic := v.elasticEndpoint(host)
+	switch own := yamlWord(net.JoinHostPort(host, "6443")); {
+	case elastic == own, host == "" && elastic != "":
+		return "use " + elastic
+	case host == "":
+		return "for example " + externalEndpoint("api.example.net:6443")
 	}
-	return "use {address: '" + whole + "', external: true}, or add the address to network.elasticIPs"
+	return "use " + externalEndpoint(net.JoinHostPort(host, port)) + ", or use an Elastic IP"
 }
 
 // announced checks that something of ours leads to the endpoint.
@@ -88,32 +93,24 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 	if !v.fine("spec.network.elasticIPs") {
 		return
 	}
-	var known []string
 	for _, e := range v.Spec.Network.ElasticIPs {
 		if !e.Address.IsSingleIP() { // has a problem of its own
 			return
 		}
-		known = append(known, e.Address.Addr().String())
 		if e.Address.Addr() == a {
 			if v.Spec.Network.BGP.ControlPlane == SpeakerNone {
-				v.errorf("spec.network.bgp.controlPlane", "set controlPlane: builtin or kube-vip, or set the endpoint to {address: "+net.JoinHostPort(host, "6443")+", external: true}", "no speaker is configured to announce the endpoint %s", host)
+				v.errorf(speakerKey, "use builtin, or "+v.withoutSpeaker(), "no speaker is configured to announce the endpoint %s", host)
 			}
 			return
 		}
 	}
-	hint := "add {address: " + host + "/32, on: control-planes} to network.elasticIPs"
-	switch {
-	case len(known) > 0:
-		hint = "configured Elastic IPs: " + strings.Join(known[:min(len(known), 8)], ", ")
-		if len(known) > 8 {
-			hint += fmt.Sprintf(" and %d more", len(known)-8)
-		}
-	case a.Is6():
-		hint = strings.Replace(hint, "/32", "/128", 1)
-	case !a.IsValid():
-		hint = "use one of network.elasticIPs"
+	hint := "use " + externalEndpoint(v.Spec.Kubernetes.Endpoint.Address) + " for a load balancer or other externally managed address"
+	if elastic := v.elasticEndpoint(host); elastic != "" {
+		hint = "use " + elastic + ", or " + hint
+	} else if isUnicast(a) {
+		hint = fmt.Sprintf("add {address: %s, on: control-planes} to %s, or %s", single(a), elasticIPsKey, hint)
 	}
-	v.errorf(at, hint+"; for an external load balancer or other externally managed address, use {address: "+v.Spec.Kubernetes.Endpoint.Address+", external: true}", "%s is not announced because it is not in network.elasticIPs", host)
+	v.errorf(at, hint, "%s is not announced because it is not in network.elasticIPs", host)
 }
 
 func (v *validator) network() {
@@ -131,12 +128,12 @@ func (v *validator) network() {
 		if !e.Address.IsSingleIP() {
 			v.errorf(p, fmt.Sprintf("use %s/%d for each address that the control planes announce", a, a.BitLen()), "%s is a range, expected a single address", e.Address)
 		} else if !isUnicast(a) {
-			v.errorf(p, "use an address that the routers route to the servers", "%s cannot be announced", a)
+			v.errorf(p, v.withoutElasticIP(p, e.Address)+", or use an address that the routers route to the servers", "%s cannot be announced", a)
 		}
 		v.example(p, a)
 	}
 	if _, given := v.values["spec.network.bgp.controlPlane"]; given && v.Spec.Network.BGP.ControlPlane == SpeakerBuiltin && len(v.Spec.Network.ElasticIPs) == 0 && v.fine(at) {
-		v.errorf("spec.network.bgp.controlPlane", "list the addresses in network.elasticIPs, or set controlPlane: none", "the built-in speaker has no Elastic IPs to announce")
+		v.errorf("spec.network.bgp.controlPlane", "use none, or list the addresses in "+elasticIPsKey, "the built-in speaker has no Elastic IPs to announce")
 	}
 }
 
@@ -238,26 +235,6 @@ func (v *validator) spans() []span {
 	return spans
 }
 
-// freeRange proposes an IPv4 range for pods (of nodes servers) or Services that
-// overlaps nothing in spans but the one it shall replace.
-func freeRange(what string, nodes int, spans []span) (netip.Prefix, bool) {
-	candidates := map[string][]string{
-		podRange:     {"172.16.0.0/12", "10.244.0.0/16", "100.64.0.0/12"},
-		serviceRange: {"192.168.0.0/16", "10.96.0.0/16", "100.96.0.0/16"},
-	}[what]
-	for _, c := range candidates {
-		p := netip.MustParsePrefix(c)
-		free := what != podRange || 1<<(24-p.Bits()) >= nodes
-		for _, s := range spans {
-			free = free && (s.what == what || !s.prefix.Overlaps(p))
-		}
-		if free {
-			return p, true
-		}
-	}
-	return netip.Prefix{}, false
-}
-
 func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
 
 // takenPorts are ports that something on a Kubernetes server listens on, or may.
@@ -283,20 +260,21 @@ func (v *validator) ports() {
 	const at = "spec.ports."
 	p := v.Spec.Ports
 	seen := map[uint16]string{}
-	for _, e := range []struct {
+	for i, e := range []struct {
 		key  string
 		port uint16
 	}{{"gossip", p.Gossip}, {"agents", p.Agents}, {"enrolment", p.Enrolment}, {"directory", p.Directory}, {"metrics", p.Metrics}} {
+		hint := fmt.Sprintf("use %d, or another port above 1023 that is free on every server", v.Spec.sparePort(uint16(9760+i)))
 		for _, t := range takenPorts {
 			if (t.from == flannelPort || t.from == calicoPort) && t.from != v.Spec.Network.TunnelPort() {
 				continue // the first release took it
 			}
 			if e.port >= t.from && e.port <= t.to {
-				v.errorf(at+e.key, "use a port above 1023 that is free on every server; the defaults are 9760 to 9763", "port %d is used by %s", e.port, t.by)
+				v.errorf(at+e.key, hint, "port %d is used by %s", e.port, t.by)
 			}
 		}
 		if other := seen[e.port]; other != "" {
-			v.errorf(at+e.key, "ports must be unique", "port %d is already used by ports.%s", e.port, other)
+			v.errorf(at+e.key, hint, "port %d is already used by ports.%s", e.port, other)
 		}
 		seen[e.port] = e.key
 	}

@@ -21,42 +21,55 @@ func (v *validator) kubeVIP() {
 	bgp := v.Spec.Network.BGP
 	if bgp.ControlPlane != SpeakerKubeVIP {
 		if bgp.KubeVIP.Image != "" {
-			v.errorf("spec.network.bgp.kubeVIP", "remove it, or set controlPlane: kube-vip", "requires controlPlane: kube-vip, but controlPlane is set to %s", bgp.ControlPlane)
+			hint := "remove it"
+			if v.announcesEndpoint() && len(v.Spec.Network.ElasticIPs) == 1 {
+				hint += ", or set " + at + ": kube-vip"
+			}
+			v.errorf("spec.network.bgp.kubeVIP", hint, "requires controlPlane: kube-vip, but controlPlane is set to %s", bgp.ControlPlane)
 		}
 		return
 	}
 	if e := v.Spec.Kubernetes.Endpoint; e.External || e.Address == "" && v.fine("spec.kubernetes.endpoint") {
-		v.errorf(at, "set kubernetes.endpoint to an Elastic IP, as IP:6443, or set controlPlane: none", "kube-vip requires the endpoint to be an Elastic IP")
+		hint := "use none"
+		if elastic := v.elasticEndpoint(""); elastic != "" {
+			hint = "set " + endpointKey + ": " + elastic + ", or " + hint
+		}
+		v.errorf(at, hint, "kube-vip requires the endpoint to be an Elastic IP")
 	}
 	if n := len(v.Spec.Network.ElasticIPs); n > 1 {
-		v.errorf("spec.network.elasticIPs[1]", "keep only the endpoint's address, or set network.bgp.controlPlane: builtin, which announces all of them", "kube-vip can announce only one address, but %d are configured", n)
+		v.errorf("spec.network.elasticIPs[1]", "set "+at+": builtin, which announces all of them, or keep only the endpoint's address", "kube-vip can announce only one address, but %d are configured", n)
 	}
 	for i, s := range v.Spec.Static {
 		for j, n := range s.BGPNeighbors {
 			if strings.ContainsAny(n.MD5.Reveal(), ":,") {
-				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "change the password on both the router and the server, or set network.bgp.controlPlane: builtin", "the password contains a colon or a comma, which kube-vip cannot parse")
+				v.errorf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "set "+at+": builtin, or change the password on both the router and the server", "the password contains a colon or a comma, which kube-vip cannot parse")
 			} else if n.MD5 != "" {
-				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "the built-in speaker does not expose the password", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
+				v.warnf(fmt.Sprintf("spec.static[%d].bgpNeighbors[%d].md5", i, j), "set "+at+": builtin, which does not expose the password", "kube-vip exposes the password in its pod's environment to anyone who can read pods in kube-system")
 			}
 		}
 	}
+	repository := nearRepository(bgp.KubeVIP.Image)
+	if !imageTag.MatchString(repository + ":v1") {
+		repository = "ghcr.io/kube-vip/kube-vip"
+	}
+	hint := "use " + repository + ":v1.2.3"
 	m := imageTag.FindStringSubmatch(bgp.KubeVIP.Image)
 	if m == nil {
-		v.errorf(image, "for example ghcr.io/kube-vip/kube-vip:v1.2.3", "%q must be an image reference with a registry and a tag", abbreviate(bgp.KubeVIP.Image))
+		v.errorf(image, hint, "%q must be an image reference with a registry and a tag", abbreviate(bgp.KubeVIP.Image))
 		return
 	}
 	r := kubeVIPTag.FindStringSubmatch(m[1])
 	if r == nil {
-		v.errorf(image, "use a tag such as v1.2.3, optionally followed by a digest", "%q is not a kube-vip release tag, so muster cannot determine which settings it supports", abbreviate(m[1]))
+		v.errorf(image, hint+"; a digest may follow the tag", "%q is not a kube-vip release tag, so muster cannot determine which settings it supports", abbreviate(m[1]))
 		return
 	}
 	major, _ := strconv.Atoi(r[1])
 	minor, _ := strconv.Atoi(r[2])
 	switch {
 	case major < 1 || major == 1 && minor < 2:
-		v.errorf(image, "use v1.2.0 or later", "kube-vip %s keeps announcing the endpoint after the API server has failed", m[1])
+		v.errorf(image, hint+"; v1.2.0 is the oldest supported release", "kube-vip %s keeps announcing the endpoint after the API server has failed", m[1])
 	case major > 1 || minor > 2:
-		v.warnf(image, "muster generates configuration for v1.2", "kube-vip %s is newer than this release of muster supports", m[1])
+		v.warnf(image, hint+"; muster generates configuration for v1.2", "kube-vip %s is newer than this release of muster supports", m[1])
 	}
 }
 
@@ -70,11 +83,11 @@ func (v *validator) services() {
 	v.name(bgpAt+".namespace", bgp.Namespace)
 	switch {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
-		v.errorf(bgpAt+".namespace", "remove it, or set services: metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
+		v.errorf(bgpAt+".namespace", "remove it, or set "+bgpAt+".services to metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
 	case bgp.Services == ServicesNone && len(pools) > 0:
-		v.errorf(at, "set network.bgp.services: builtin, or remove the pools", "no speaker is configured to assign and announce these addresses")
+		v.errorf(at, "set "+bgpAt+".services: builtin, or remove it", "no speaker is configured to assign and announce these addresses")
 	case bgp.Services != ServicesNone && len(pools) == 0:
-		v.missing(at, "network.bgp.services: "+bgp.Services+" requires at least one pool, for example pools: [{name: public, addresses: [147.75.40.8/29]}]")
+		v.missing(at, "set "+at+": [{name: public, addresses: [147.75.40.8/29]}] with your own range, or "+v.withoutServices())
 	}
 	if n, k := v.Spec.Servers.Expect, v.Spec.Servers.ControlPlanes; n == k && n > 0 {
 		why, remedy := "", "raise spec.servers.expect above controlPlanes"
@@ -96,14 +109,33 @@ func (v *validator) services() {
 	for i, p := range pools {
 		v.name(index(at, i)+".name", p.Name)
 		if j, twice := names[p.Name]; twice && p.Name != "" {
-			v.errorf(index(at, i)+".name", "pool names must be unique", "%q is already used by pools[%d]", abbreviate(p.Name), j)
+			v.errorf(index(at, i)+".name", renamed(p.Name, i), "%q is already used by pools[%d]", abbreviate(p.Name), j)
 		}
 		names[p.Name] = i
 		for j, a := range p.Addresses {
 			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a)
 		}
 	}
+	if bgp.Services == ServicesCalico && !v.stored {
+		v.calicoPoolNames(at, names)
+	}
 	v.ownServices()
+}
+
+// calicoPoolNames checks that the IPPools have distinct names. A pool with several ranges becomes
+// the IPPools NAME-1, NAME-2 and so on (see pkg/speakers).
+func (v *validator) calicoPoolNames(at string, names map[string]int) {
+	pools := v.Spec.Network.LoadBalancer.Pools
+	for i, p := range pools {
+		cut := strings.LastIndex(p.Name, "-")
+		n, err := strconv.Atoi(p.Name[cut+1:])
+		if cut < 0 || err != nil || len(p.Addresses) != 1 || strconv.Itoa(n) != p.Name[cut+1:] {
+			continue
+		}
+		if j, ok := names[p.Name[:cut]]; ok && len(pools[j].Addresses) > 1 && n >= 1 && n <= len(pools[j].Addresses) {
+			v.failf(index(at, i)+".name", "use "+p.Name[:min(len(p.Name), 58)]+"-pool", "%q is also the name of the Calico IPPool for range %d of pools[%d], so one would replace the other", abbreviate(p.Name), n, j)
+		}
+	}
 }
 
 // ownServices checks what only muster reads when it serves Services itself.
@@ -112,7 +144,7 @@ func (v *validator) ownServices() {
 	bgp, lb := v.Spec.Network.BGP, v.Spec.Network.LoadBalancer
 	only := func(path string, given bool) {
 		if given && bgp.Services != ServicesBuiltin {
-			v.errorf(path, "remove it, or set network.bgp.services: builtin", "requires services: builtin, but network.bgp.services is set to %s", bgp.Services)
+			v.errorf(path, "remove it, or set spec.network.bgp.services: builtin", "requires services: builtin, but network.bgp.services is set to %s", bgp.Services)
 		}
 	}
 	_, limited := v.values[limitAt]
@@ -144,7 +176,7 @@ func (v *validator) ownServices() {
 // prefixLimit checks that the Elastic IPs leave something of what routers accept.
 func (v *validator) prefixLimit(at string, limit int) {
 	if limit < 1 {
-		v.errorf(at, "set the number of prefixes that your routers accept per server, or remove it", "invalid value %d: must be at least 1", limit)
+		v.errorf(at, "remove it, or use the number of prefixes that your routers accept per server", "invalid value %d: must be at least 1", limit)
 		return
 	}
 	elastic := map[int]int{}
@@ -154,7 +186,7 @@ func (v *validator) prefixLimit(at string, limit int) {
 		}
 	}
 	if most := max(elastic[4], elastic[6]); most >= limit {
-		v.errorf(at, fmt.Sprintf("raise it above %d if your routers accept more, or remove an Elastic IP", most), "no prefixes are left for Services: routers accept %d per server, and the Elastic IPs use %d", limit, most)
+		v.errorf(at, fmt.Sprintf("use %d or more if your routers accept that many, or remove an Elastic IP", most+1), "no prefixes are left for Services: routers accept %d per server, and the Elastic IPs use %d", limit, most)
 	}
 }
 
@@ -175,8 +207,8 @@ func (v *validator) pool(path string, p netip.Prefix) {
 	case p != p.Masked():
 		v.errorf(path, "use "+p.Masked().String(), "%s has host bits set", p)
 	case !isUnicast(p.Addr()) || linkLocal[0].Overlaps(p) || linkLocal[1].Overlaps(p):
-		v.errorf(path, "use a range that the routers route to the servers", "%s cannot be announced", p)
+		v.errorf(path, v.withoutPoolRange(path)+", or use a range that the routers route to the servers", "%s cannot be announced", p)
 	case p.Addr().BitLen()-p.Bits() > most && p.Addr().Is4():
-		v.errorf(path, fmt.Sprintf("use a /%d or smaller", p.Addr().BitLen()-most), "%s is too large for a pool", p)
+		v.errorf(path, resized(p, p.Addr().BitLen()-most)+" or a smaller range", "%s is too large for a pool", p)
 	}
 }

@@ -106,7 +106,7 @@ func (v *validator) windows() {
 		p := index(at, i)
 		for j, day := range w.Days {
 			if !slices.Contains(weekdays, day) {
-				v.errorf(index(p+".days", j), "allowed: mon, tue, wed, thu, fri, sat, sun", "%q is not a valid day of the week", abbreviate(day))
+				v.errorf(index(p+".days", j), allowedHint(day[:min(len(day), 3)], slices.Concat(weekdays[1:], weekdays[:1])), "%q is not a valid day of the week", abbreviate(day))
 			}
 		}
 		v.distinct(p+".days", w.Days)
@@ -121,8 +121,8 @@ func (v *validator) windows() {
 
 // timeHint proposes the time of day that a number such as 2, 0230 or 2.30 may mean.
 func timeHint(text string) string {
-	for _, layout := range []string{"15", "15.04", "15h04", "15h", "1504", "15:04:05"} {
-		if t, err := time.Parse(layout, text); err == nil {
+	for _, layout := range []string{timeOfDay, "15", "15;04", "15.04", "15h04", "15h", "1504", "15:04:05"} {
+		if t, err := time.Parse(layout, lookalikes.Replace(bare(text))); err == nil {
 			return fmt.Sprintf("use %q", t.Format(timeOfDay))
 		}
 	}
@@ -155,6 +155,26 @@ func (v *validator) zone(at, zone string) {
 		sign := map[string]string{"+": "-", "-": "+"}[offset[1]]
 		report(at, "use Etc/GMT"+sign+offset[2]+"; the tz database inverts the sign, and only names such as Europe/Berlin follow daylight saving time", "%q is not a valid time zone", zone)
 	default:
-		report(at, "for example Europe/Berlin, or UTC", "%q is not a valid time zone", abbreviate(zone))
+		report(at, v.zoneHint(zone), "%q is not a valid time zone", abbreviate(zone))
 	}
+}
+
+func (v *validator) zoneHint(zone string) string {
+	const hint = "for example Europe/Berlin, or UTC"
+	if len(v.problems) >= maxProblems { // each guess reads the time zone database
+		return hint
+	}
+	return use(nearZone(zone), hint)
+}
+
+// nearZone corrects the punctuation of a time zone, and finds the region of a city.
+func nearZone(text string) string {
+	text = strings.NewReplacer(" ", "_", `\`, "/").Replace(bare(text))
+	for _, region := range []string{"Europe/", "America/", "Asia/", "Australia/", "Africa/", "Pacific/", ""} {
+		zone := spellZone(region + path.Base(text))
+		if _, err := time.LoadLocation(zone); err == nil && text != "" && !isLocalZone(zone) {
+			return zone
+		}
+	}
+	return ""
 }

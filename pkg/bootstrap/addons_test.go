@@ -41,7 +41,7 @@ func TestAddonsAreForControlPlanes(t *testing.T) {
 		w.addonsSlow = true
 		w.boot("cp1", "cp2", "w1")
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		w.mu.Lock()
 		slices.Sort(w.applying)
 		got, inits := slices.Clone(w.applying), slices.Clone(w.inits)

@@ -32,7 +32,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 		w.mu.Lock()
 		w.book.admissions[0].Until = time.Now().Add(time.Minute) // two days of agents take too long
 		w.mu.Unlock()
-		if pass(2 * joinpolicy.KeySyncInterval); len(open()) > 0 {
+		if w.pass(2 * joinpolicy.KeySyncInterval); len(open()) > 0 {
 			t.Errorf("after it has expired, status lists %+v", open())
 		}
 		w.powerOn(late)
@@ -40,7 +40,7 @@ func TestUnusedApprovalExpires(t *testing.T) {
 
 		approve()
 		w.formed(2*time.Minute, late.name)
-		if pass(2 * joinpolicy.KeySyncInterval); len(open()) > 0 {
+		if w.pass(2 * joinpolicy.KeySyncInterval); len(open()) > 0 {
 			t.Errorf("after the server has joined, status lists %+v", open())
 		}
 	})

@@ -117,7 +117,7 @@ func TestServersInARange(t *testing.T) {
 			s.device.Addresses = append(s.device.Addresses, device.Address{Prefix: netip.MustParsePrefix("198.18.7.9/24")})
 			w.boot(name)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if st := w.status("cp1"); !strings.Contains(st.Waiting, "this server's network 198.18.7.0/24 overlaps 198.18.0.0/16, the range for Services") {
 			t.Errorf("cp1 waits for %q", st.Waiting)
 		}
@@ -142,7 +142,7 @@ func TestOldServersAndAnUpgradedCluster(t *testing.T) {
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.cluster.Spec.Kubernetes.Version = "v1.35.8"
 		w.boot("cp3")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		st := w.named("cp3").agent().session.Board.Read()
 		const want = "this server has Kubernetes v1.35.8, but the cluster runs v1.36.8, and a control plane must have the same minor version"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {

@@ -147,11 +147,11 @@ func TestAgentsAreExchangedOneAfterTheOther(t *testing.T) {
 		w := withAgents(t, 3, 2)
 		defer w.shutdown()
 		w.pin(func(p *shelf) { p.pinned, p.fetchFail = "new", 2 })
-		pass(15 * time.Second)
+		w.pass(15 * time.Second)
 		if got := w.named("cp1").agent().session.Board.Read().Agent; got.State != member.AgentWaits || !strings.HasPrefix(got.Detail, "waiting for w1, which ") {
 			t.Errorf("cp1 says %+v", got)
 		}
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		w.pin(func(p *shelf) {
 			if diff := cmp.Diff([]string{"w1", "w2", "cp1", "cp2", "cp3"}, p.order); diff != "" || p.together {
 				t.Errorf("order (-want +got)\n%s\ntwo at once: %t", diff, p.together)
@@ -173,7 +173,7 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 		w := withAgents(t, 1, 2)
 		defer w.shutdown()
 		w.pin(func(p *shelf) { p.pinned, p.bad = "new", true })
-		pass(20 * time.Minute)
+		w.pass(20 * time.Minute)
 		w.pin(func(p *shelf) {
 			if diff := cmp.Diff([]string{"w1"}, p.order); diff != "" {
 				t.Errorf("order (-want +got)\n%s", diff)
@@ -198,7 +198,7 @@ func TestBadAgentIsTriedOnce(t *testing.T) {
 			}
 		}
 		w.pin(func(p *shelf) { p.pinned, p.bad = "newer", false })
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		w.pin(func(p *shelf) {
 			if diff := cmp.Diff([]string{"w1", "w1", "w2", "cp1"}, p.order); diff != "" || p.together {
 				t.Errorf("order (-want +got)\n%s\ntwo at once: %t", diff, p.together)
@@ -223,13 +223,13 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 			p.pinned, p.stuck = "new", true
 			p.last["w1"] = Exchange{To: "new", UnderWay: true}
 		})
-		pass(time.Minute)
+		w.pass(time.Minute)
 		for range 20 { // whenever it is asked
 			const want = "the upgrade to bootstrap new is stuck and is blocking the upgrade of all other servers: starting muster-upgrade.service: the main process exited with 203 (result exit-code)"
 			if got := w.named("w1").server().Status(t.Context()).Agent; got.State != member.AgentTrial || got.Detail != want {
 				t.Fatalf("w1 says %+v", got)
 			}
-			pass(700 * time.Millisecond)
+			w.pass(700 * time.Millisecond)
 		}
 		w.pin(func(p *shelf) {
 			if len(p.order) > 0 {
@@ -237,7 +237,7 @@ func TestExchangeThatDoesNotGoOn(t *testing.T) {
 			}
 			p.stuck = false
 		})
-		pass(3 * time.Minute)
+		w.pass(3 * time.Minute)
 		w.pin(func(p *shelf) {
 			if diff := cmp.Diff([]string{"w2", "cp1"}, p.order); diff != "" || p.running["w1"] != "new" {
 				t.Errorf("order (-want +got)\n%s\nw1 runs %q", diff, p.running["w1"])
@@ -256,15 +256,15 @@ func TestOthersGoOnWithoutASilentServer(t *testing.T) {
 		defer w.shutdown()
 		w.powerOff("w1")
 		w.pin(func(p *shelf) { p.pinned = "new" })
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		w.pin(func(p *shelf) {
 			if len(p.order) > 0 {
 				t.Errorf("%v exchanged before the silent one was given up", p.order)
 			}
 		})
-		pass(15 * time.Minute)
+		w.pass(15 * time.Minute)
 		w.boot("w1")
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		w.pin(func(p *shelf) {
 			if diff := cmp.Diff([]string{"w2", "cp1", "w1"}, p.order); diff != "" || p.together {
 				t.Errorf("order (-want +got)\n%s\ntwo at once: %t", diff, p.together)

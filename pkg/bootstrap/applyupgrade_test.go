@@ -143,7 +143,7 @@ func TestOrderAnUpgrade(t *testing.T) {
 		if diff := cmp.Diff(want, r.Next); diff != "" {
 			t.Errorf("(-want +got)\n%s", diff)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		order, ordered := plan.UpgradeOf(w.named("cp1").agent().Cluster)
 		if !ordered || order.Version != "v1.37.1" || !slices.EqualFunc(order.Pins, pinsOf("v1.37.1"), func(a, b cluster.Pin) bool { return a.Name == b.Name }) {
 			t.Errorf("the server runs by %+v, %v", order, ordered)

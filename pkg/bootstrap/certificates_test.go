@@ -26,9 +26,9 @@ func TestCertificatesAreRenewedInTurns(t *testing.T) {
 		w, names := certified(t)
 		defer w.shutdown()
 		for range 35 * 6 {
-			pass(10 * time.Second)
+			w.pass(10 * time.Second)
 			if ended := w.ended(); len(ended) > 0 && w.seals.atWork == "" {
-				pass(10 * time.Second) // a restart is under way
+				w.pass(10 * time.Second) // a restart is under way
 				if ended = w.ended(); len(ended) > 0 {
 					t.Fatalf("certificates of %v ended", ended)
 				}
@@ -71,7 +71,7 @@ func TestCertificatesWaitForControlPlanes(t *testing.T) {
 			}
 			return nil
 		})
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		w.boot("cp3") // all that it had has ended
 		w.sees(5*time.Minute, "cp3 to have certificates again", func() error {
 			if ended := w.ended(); len(ended) > 0 {
@@ -97,7 +97,7 @@ func TestCertificatesDoNotWaitForATurnForEver(t *testing.T) {
 		w.holder = "somebody who cannot join"
 		w.mu.Unlock()
 		for range 20 * 60 {
-			pass(time.Second)
+			w.pass(time.Second)
 			w.mu.Lock()
 			for _, name := range []string{"cp1", "cp2", "cp3"} {
 				if !time.Now().Before(w.seals.on[name].made) {
@@ -151,7 +151,7 @@ func TestWrongClockMakesNoCertificates(t *testing.T) {
 			}
 			return nil
 		})
-		pass(12 * time.Minute)
+		w.pass(12 * time.Minute)
 		if slices.Contains(w.renewals(), "cp2") || !slices.Contains(w.renewals(), "cp1") {
 			t.Errorf("renewed: %v", w.renewals())
 		}
@@ -188,7 +188,7 @@ func TestUnsetClockMakesNoCertificates(t *testing.T) {
 		w.clockUnsynced = false
 		w.mu.Unlock()
 		w.named("cp1").skew.Store(0)
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		if c := w.status("cp1").Certificates; len(w.renewals()) > 0 || c.Detail != "" {
 			t.Errorf("%v renewed; it says %+v", w.renewals(), c)
 		}
@@ -204,7 +204,7 @@ func TestEndedCertificatesAreRenewedAtOnce(t *testing.T) {
 		for _, name := range names {
 			w.powerOff(name)
 		}
-		pass(400 * 24 * time.Hour)
+		w.pass(400 * 24 * time.Hour)
 		w.mu.Lock()
 		w.holder, w.seals.fails = "somebody who is gone", 1
 		for _, name := range names {
@@ -239,7 +239,7 @@ func TestEndedCertificateIsTheReason(t *testing.T) {
 			w.named(name).notReady = false
 		}
 		w.mu.Unlock()
-		pass(16 * time.Minute)
+		w.pass(16 * time.Minute)
 		w.mu.Lock()
 		for _, name := range names {
 			w.named(name).notReady = true
@@ -258,7 +258,7 @@ func TestEndedCertificateIsTheReason(t *testing.T) {
 			return 1<<30 - w.seals.fails
 		}
 		before := tried()
-		pass(15 * time.Minute)
+		w.pass(15 * time.Minute)
 		if times := tried() - before; times < 3*7 || times > 3*15 {
 			t.Errorf("three control planes tried %d times in a quarter of an hour", times)
 		}

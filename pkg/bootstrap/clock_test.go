@@ -20,7 +20,7 @@ func TestClockSteps(t *testing.T) {
 			names := []string{"cp1", "cp2", "cp3", "w1", "w2"}
 			w.boot(names...)
 			for range 200 {
-				pass(time.Duration(dice.Int64N(int64(400 * time.Millisecond))))
+				w.pass(time.Duration(dice.Int64N(int64(400 * time.Millisecond))))
 				s := w.named(names[dice.IntN(len(names))])
 				s.skew.Store(dice.Int64N(int64(96*time.Hour)) - int64(48*time.Hour))
 			}
@@ -79,7 +79,7 @@ func TestClocksAreComparedWhenTheQuorumIsHere(t *testing.T) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		w.cluster.Spec.Time.Require, w.clockUnsynced = cluster.TimePeers, true
 		w.boot("cp1", "cp2", "w1")
-		pass(time.Minute + 300*time.Millisecond)
+		w.pass(time.Minute + 300*time.Millisecond)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed, 3 present")
 		w.boot("w2")
 		began := time.Now()
@@ -101,7 +101,7 @@ func TestWorkersAskControlPlanesForTheTime(t *testing.T) {
 		w.named("w2").skew.Store(int64(10 * time.Minute))
 		w.named("w3").skew.Store(int64(10 * time.Minute))
 		before := w.seals.on["w1"].serving
-		pass(59 * time.Minute)
+		w.pass(59 * time.Minute)
 		if c := w.status("w1").Certificates; !w.seals.on["w1"].serving.After(before) {
 			t.Errorf("w1 has its former certificate, and says %+v", c)
 		}

@@ -216,14 +216,14 @@ func (w *world) formed(limit time.Duration, names ...string) {
 			}
 			w.t.Fatalf("after %s still waiting: %v", limit, waiting)
 		}
-		time.Sleep(100 * time.Millisecond) // virtual: synctest
+		w.pass(100 * time.Millisecond)
 	}
 }
 
 // until looks in virtual time until there is no error.
 func (w *world) until(limit time.Duration, what string, look func() error) {
 	w.t.Helper()
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) { // virtual: synctest
+	for began := time.Now(); ; w.pass(100 * time.Millisecond) {
 		w.mu.Lock()
 		err := look()
 		w.mu.Unlock()

@@ -34,7 +34,7 @@ func TestDefragInTurns(t *testing.T) {
 		w.fragment(nil, "cp1", "cp2", "cp3")
 		restarted := "" // the first member to get the turn, which depends on who asks first
 		for range 15 * 12 {
-			pass(5 * time.Second)
+			w.pass(5 * time.Second)
 			now, _ := w.defragmenting()
 			if len(now) > 1 {
 				t.Fatalf("%v defragment at once", now)
@@ -66,7 +66,7 @@ func TestHealthChangeComparesNoHashes(t *testing.T) {
 		for range 5 {
 			for _, healthy := range []bool{false, true} {
 				cp1.health <- healthy
-				pass(5 * time.Second)
+				w.pass(5 * time.Second)
 			}
 		}
 		cp1.database.with(func() {
@@ -81,7 +81,7 @@ func TestHealthChangeComparesNoHashes(t *testing.T) {
 func TestDefragWaitsOnlyForItsOwnSnapshot(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.save(cluster.Upkeep{Reboots: cluster.RebootsRequired})
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.powerOff("w2")
 		w.on("cp1", func(u *upkept) { u.needsReboot = true })
 		saving := func(is bool) {

@@ -82,11 +82,11 @@ func (c fakeCalls) Look(ctx context.Context, p agent.Peer, r agent.LookRequest) 
 func TestAlarm(t *testing.T) {
 	inCluster(t, 1, 2, func(t *testing.T, w *world, _ []string) {
 		d := &w.named("w1").doctor
-		pass(time.Minute)
+		w.pass(time.Minute)
 		d.with(func() {
 			d.failed = []member.Check{{Name: "kubelet", State: member.CheckFail, Text: "kubelet is not running", Since: time.Now()}}
 		})
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		_, causes := w.named("w2").server().Diagnose(t.Context())
 		_, kinds := w.named("w1").server().Measured(t.Context())
 		d.with(func() {
@@ -96,7 +96,7 @@ func TestAlarm(t *testing.T) {
 			d.failed = nil
 		})
 		w.powerOff("w2")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		d.with(func() {
 			if last := d.console[len(d.console)-1]; !strings.Contains(last, "w2 is unreachable (first seen") || d.node != "" {
 				t.Errorf("console %q, node %q", last, d.node)
@@ -110,7 +110,7 @@ func TestDiagnoseIsQuick(t *testing.T) {
 	inWorld(t, 3, 97, func(t *testing.T, w *world) {
 		w.watchEvery = time.Hour
 		all := w.form()
-		pass(30 * time.Second)
+		w.pass(30 * time.Second)
 		for _, name := range all[:50] {
 			w.powerOff(name)
 		}
@@ -128,7 +128,7 @@ func TestHistories(t *testing.T) {
 		w.named("w2").skew.Store(int64(20 * time.Second))
 		began := time.Now()
 		w.form()
-		pass(time.Hour)
+		w.pass(time.Hour)
 		w.powerOff("w1")
 		w.boot("w1")
 		w.formed(time.Minute, "w1")
@@ -151,7 +151,7 @@ func TestHistories(t *testing.T) {
 
 func TestJournalsAreForControlPlanes(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
-		pass(time.Minute)
+		w.pass(time.Minute)
 		cp1, w1 := w.named("cp1"), w.named("w1")
 		if all, err := cp1.server().Archives(t.Context()); err != nil || len(all) != 1 || all[0].Name != "w1" || string(all[0].Data) != "tar" {
 			t.Errorf("%+v, %v", all, err)

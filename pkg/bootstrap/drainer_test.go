@@ -200,7 +200,7 @@ func TestDrainAttempts(t *testing.T) {
 		stepFor(t, d, time.Hour)
 		since := w.status("w1").Drain.Since
 		d.Reset()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.setPods("w1", heldPod, cachePod)
 		stepFor(t, d, 30*time.Second)
 		if got := w.status("w1").Drain; since.IsZero() || !got.Since.Equal(since) || !got.RetryAt.IsZero() {
@@ -212,7 +212,7 @@ func TestDrainAttempts(t *testing.T) {
 				t.Fatalf("state %d, pods %q, %v", state, w.podUIDs("w1"), err)
 			}
 		}
-		pass(drain.CordonLag) // the fake's status never shows upkeep's cordon, as after kubectl uncordon
+		w.pass(drain.CordonLag) // the fake's status never shows upkeep's cordon, as after kubectl uncordon
 		if state, err := stepFor(t, d, 20*time.Second); state != drain.Done || w.podUIDs("w1") != "o+" {
 			t.Errorf("an uncordoned node is not drained again: state %d, pods %q, %v", state, w.podUIDs("w1"), err)
 		}
@@ -228,7 +228,7 @@ func TestLeaveListsOnce(t *testing.T) {
 			if _, err := w.named("w1").server().Leaving(t.Context(), yes, order); err != nil || w.podUIDs("w1") != want {
 				t.Fatalf("pods %q, expected %q; %v", w.podUIDs("w1"), want, err)
 			}
-			pass(10 * time.Second)
+			w.pass(10 * time.Second)
 		}
 		for range 10 {
 			order(true, OrderDrain, "o+ h")
@@ -261,7 +261,7 @@ func TestProtectionIsEnforced(t *testing.T) {
 		if next := strings.Join(r.Next, "\n"); err != nil || !strings.Contains(next, "until they are removed: shop/cache on w1 (spec.upkeep.drain.emptyDir)") {
 			t.Fatalf("apply: %v\n%s", err, next)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		cp, from := w.server("cp1"), agent.Caller{Inst: w.named("w1").inst}
 		request := &agent.DrainRequest{Evict: []agent.PodRef{{Name: "shop/cache", UID: "c"}}}
 		check := func(reply any, err error) {

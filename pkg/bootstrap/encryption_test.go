@@ -67,7 +67,7 @@ func (w *world) rotateKeys(t *testing.T, begin bool, on ...string) (last Rotatio
 		if begin = begin && last.Step == ""; err != nil || last.Done {
 			return last, err
 		}
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 	}
 	t.Fatalf("the rotation does not end: %+v", last)
 	return last, nil
@@ -123,7 +123,7 @@ func TestAgentThatDoesNotKnowKeysOfSecrets(t *testing.T) {
 		w.boot("cp1", "cp2", "w1")
 		w.formed(10*time.Minute, "cp1", "cp2", "w1")
 		w.boot("cp3")
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		st := w.named("cp3").agent().session.Board.Read()
 		const want = "this cluster encrypts Secrets, but the agent on cp3 is too old"
 		if st.Phase == member.Ready || !strings.Contains(st.Problem, want) {
@@ -276,13 +276,13 @@ func TestRotationAfterAnOldFileCameBack(t *testing.T) {
 			if r.Step == encryption.Switch && former.None() {
 				former = w.book.vault.on["cp3"].runs // which loads the next ones later
 			}
-			pass(2 * time.Second)
+			w.pass(2 * time.Second)
 		}
 		cp3 := w.book.vault.on["cp3"]
 		cp3.file, cp3.runs, cp3.reads = former, former, time.Time{}
 		w.book.vault.secrets["secret-0"] = former.Writes()
 		// Another one has all of them switch, and stops.
-		for r := (Rotation{}); r.Step != encryption.Switch; pass(2 * time.Second) {
+		for r := (Rotation{}); r.Step != encryption.Switch; w.pass(2 * time.Second) {
 			var err error
 			if r, err = w.named("cp2").server().RotateEncryption(t.Context(), true, false); err != nil {
 				t.Fatal(err)

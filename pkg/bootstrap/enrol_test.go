@@ -45,7 +45,7 @@ func TestEnrolmentWaitsForTheDirectory(t *testing.T) {
 	inWorld(t, 1, 1, func(t *testing.T, w *world) {
 		w.named("cp1").directoryFails = true
 		w.boot("cp1", "w1")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if s := w.named("w1"); s.Enrolled() || !strings.Contains(s.agent().session.Board.Read().Problem, "the directory on this server is unavailable") {
 			t.Errorf("enrolled %v with no directory, problem %q", s.Enrolled(), s.agent().session.Board.Read().Problem)
 		}

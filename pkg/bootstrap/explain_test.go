@@ -27,12 +27,12 @@ func TestPreparationLeavesTheRollCallAlone(t *testing.T) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		w.named("cp1").prepareFails = 3
 		w.boot("cp1")
-		pass(500 * time.Millisecond)
+		w.pass(500 * time.Millisecond)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
 		if st := w.named("cp1").agent().session.Board.Read(); !strings.Contains(st.Problem, "swap is on") {
 			t.Errorf("problem %q, expected the one of host preparation", st.Problem)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.says("cp1", member.RollCall, "4 of 5 votes needed")
 		if st := w.named("cp1").agent().session.Board.Read(); st.Problem != "" {
 			t.Errorf("problem %q after host preparation went well", st.Problem)
@@ -46,11 +46,11 @@ func TestIdentityAndPortsAreTriedAgain(t *testing.T) {
 		cp1 := w.named("cp1")
 		cp1.settleFails, cp1.connectFails = 2, 2
 		w.boot("cp1")
-		pass(100 * time.Millisecond)
+		w.pass(100 * time.Millisecond)
 		if st := cp1.agent().session.Board.Read(); st.Phase != member.Identity || !strings.Contains(st.Problem, "the disk says no") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
-		pass(600 * time.Millisecond)
+		w.pass(600 * time.Millisecond)
 		if st := cp1.agent().session.Board.Read(); st.Phase != member.RollCall || !strings.Contains(st.Problem, "not on this server yet") {
 			t.Errorf("phase %s, problem %q", st.Phase, st.Problem)
 		}
@@ -63,6 +63,14 @@ func TestIdentityAndPortsAreTriedAgain(t *testing.T) {
 func pass(d time.Duration) {
 	time.Sleep(d) // virtual: synctest
 	synctest.Wait()
+}
+
+// pass also orders the test's earlier accesses to the world before those of the agents. Without the
+// mutex, nothing orders them before a goroutine that a timer wakes.
+func (w *world) pass(d time.Duration) {
+	w.mu.Lock()
+	w.mu.Unlock() //nolint:staticcheck // only the ordering is needed
+	pass(d)
 }
 
 // status is what a server says of itself to the others and to a person.
@@ -80,7 +88,7 @@ func TestSurplusIsInStatus(t *testing.T) {
 			w.named(name).prepareFails = 1000
 			w.boot(name)
 		}
-		pass(10 * time.Second)
+		w.pass(10 * time.Second)
 		for _, name := range all {
 			got := w.status(name).Problem
 			if !strings.HasPrefix(got, "swap is on\n6 servers share this user-data, but spec.servers.expect is 5: ") || !strings.Contains(got, "cp6") {
@@ -129,7 +137,7 @@ func TestOriginIsInStatus(t *testing.T) {
 		cp1.origin = "the state on this disk was created on hardware a, but this server has hardware ID b: the disk was cloned or moved"
 		cp1.prepareFails = 5
 		w.boot("cp1")
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 		if st := w.status("cp1"); st.Problem != "swap is on\n"+cp1.origin || !strings.Contains(st.Waiting, "2 of 2 votes needed") {
 			t.Errorf("waits for %q, problem %q", st.Waiting, st.Problem)
 		}
@@ -148,11 +156,11 @@ func TestTracesAreInStatus(t *testing.T) {
 		cp1 := w.named("cp1")
 		cp1.traces = "/var/lib/etcd/member, /etc/kubernetes/kubelet.conf"
 		w.boot("cp1", "cp2")
-		pass(10 * time.Second)
+		w.pass(10 * time.Second)
 		w.says("cp1", member.RollCall, "no decree found on this disk, but /var/lib/etcd/member, /etc/kubernetes/kubelet.conf: this server cannot vote; "+
 			"to use this server in this cluster, reinstall it")
 		w.boot("cp3", "w1")
-		pass(10 * time.Second)
+		w.pass(10 * time.Second)
 		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed || d.Leader.Inst == cp1.inst {
 			t.Errorf("without cp1: %+v", d)
 		}
@@ -164,7 +172,7 @@ func TestOneHardwareTwiceIsInStatus(t *testing.T) {
 	inWorld(t, 3, 0, func(t *testing.T, w *world) {
 		w.named("cp3").state.Hardware = w.named("cp2").state.Hardware
 		w.boot("cp1", "cp2", "cp3")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		hw := w.named("cp2").state.Hardware.HW
 		for name, lives := range map[string]string{"cp1": "10.0.0.3, 10.0.0.5", "cp2": "10.0.0.5, cp2 at 10.0.0.3", "cp3": "10.0.0.3, cp3 at 10.0.0.5"} {
 			want := "two running instances have the hardware ID " + hw + " (" + lives + "): neither can vote; power off one, " +
@@ -190,7 +198,7 @@ func TestAnotherConfigurationIsInStatus(t *testing.T) {
 		cp2.state, _, _ = election.Settle(nil, election.FromSpec(other), cp2.state.Hardware, cp2.inst)
 		w.named("cp3").expect = 9 // began with 3
 		w.boot("cp1", "cp2", "cp3")
-		pass(5 * time.Second)
+		w.pass(5 * time.Second)
 		for name, want := range map[string]string{"cp1": "cp2 has spec.servers.expect: 9, but this server has 3", "cp2": "cp1 has spec.servers.expect: 3, but this server has 9"} {
 			if got := w.status(name).Problem; !strings.Contains(got, want) {
 				t.Errorf("%s: problem %q, expected %q", name, got, want)
@@ -227,7 +235,7 @@ func (w *world) go3() (leader string) {
 		w.named(name).initBlocks = make(chan struct{})
 		w.boot(name)
 	}
-	pass(10 * time.Second)
+	w.pass(10 * time.Second)
 	d := w.named("cp1").agent().session.Fence.Decree()
 	if d.Phase != election.PhaseGo {
 		w.t.Fatalf("after 10 s the phase is %s", d.Phase)
@@ -243,7 +251,7 @@ func TestWaitersMissTheLeader(t *testing.T) {
 		w.says(other, member.Waiting, "journalctl -u kubeadm-init")
 		w.says(leader, member.Initialising, "kubeadm init (see journalctl -u kubeadm-init)")
 		w.powerOff(leader)
-		pass(time.Second)
+		w.pass(time.Second)
 		w.says(other, member.Waiting, leader+" was elected to create the first control plane and is not responding")
 	})
 }
@@ -263,7 +271,7 @@ func TestReturnedHolderWaitsForConfirmation(t *testing.T) {
 			}
 			holder.initBlocks, holder.resumed = nil, 0
 			w.boot(leader)
-			pass(time.Minute)
+			w.pass(time.Minute)
 			w.says(leader, member.Initialising, "it will continue once 2 of 3 servers confirm the election (1 so far")
 			if st := holder.agent().session.Board.Read(); st.Problem != "" {
 				t.Errorf("done %t: it starts nothing, and has the problem %q", done, st.Problem)
@@ -288,9 +296,9 @@ func TestClockIsBelievedAfterAMinute(t *testing.T) {
 		w.cluster.Spec.Time.Require = cluster.TimeAuto
 		w.clockUnsynced = true
 		w.boot("cp1")
-		pass(50 * time.Second)
+		w.pass(50 * time.Second)
 		w.boot("cp2")
-		pass(20 * time.Second)
+		w.pass(20 * time.Second)
 		if d := w.named("cp1").agent().session.Fence.Decree(); d.Phase != election.PhaseGo && d.Phase != election.PhaseSealed {
 			st := w.named("cp1").agent().session.Board.Read()
 			t.Errorf("70 s after cp1 was ready: %s, waits for %q", d.Phase, st.Waiting)
@@ -304,7 +312,7 @@ func TestReadyIsNotForEver(t *testing.T) {
 		w.mu.Lock()
 		w.named("cp1").notReady = true
 		w.mu.Unlock()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.says("cp1", member.Waiting, "this node to become Ready")
 		w.mu.Lock()
 		w.named("cp1").notReady = false

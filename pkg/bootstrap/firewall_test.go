@@ -49,7 +49,7 @@ func TestServerWithoutFirewallDoesNotBlockOthers(t *testing.T) {
 				if d := w.status(name).Decree; d.Epoch != 0 || d.LeaderName == name {
 					t.Errorf("%s was elected: %+v", name, d)
 				}
-				pass(time.Minute)
+				w.pass(time.Minute)
 				w.expectNoKubeadm(name, "bootstrap apply")
 
 				w.failFirewall(name, member.FirewallStatus{})
@@ -86,7 +86,7 @@ func TestFirstControlPlaneWaitsForFirewall(t *testing.T) {
 					w.cluster.Spec.Network.Firewall = tt.firewall
 					w.failFirewall("cp1", tt.failure)
 					w.boot("cp1")
-					pass(3 * time.Minute)
+					w.pass(3 * time.Minute)
 					w.expectNoKubeadm("cp1", "systemctl restart muster")
 					apply(w)
 					w.formed(2*time.Minute, "cp1")
@@ -102,7 +102,7 @@ func TestGoHolderWaitsForFirewall(t *testing.T) {
 		w.cluster.Spec.Network.Firewall.Mode = cluster.FirewallOn
 		w.named("cp1").initFails = 1000
 		w.boot("cp1")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if phase := w.status("cp1").Phase; phase != member.Initialising {
 			t.Fatalf("phase %s, want %s", phase, member.Initialising)
 		}
@@ -110,7 +110,7 @@ func TestGoHolderWaitsForFirewall(t *testing.T) {
 		w.named("cp1").initFails = 0
 		w.failFirewall("cp1", noNFTables)
 		w.boot("cp1")
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		w.expectNoKubeadm("cp1")
 	})
 }
@@ -124,14 +124,14 @@ func TestApplyReleasesServerWithoutFirewall(t *testing.T) {
 			if r, err := w.apply("cp1", true, nil, "  network: {", `  network: {firewall: {mode: "`+mode+`"}, `); err != nil || r.Refused != "" {
 				t.Fatalf("apply: %+v, %v", r, err)
 			}
-			pass(time.Minute)
+			w.pass(time.Minute)
 		}
 		setMode(cluster.FirewallOn)
 		w.add("w1", len(w.servers))
 		w.named("w1").joinCA = w.named("cp1").caHash()
 		w.failFirewall("w1", noNFTables)
 		w.boot("w1")
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		w.expectNoKubeadm("w1", "bootstrap apply")
 		setMode(cluster.FirewallOff)
 		w.formed(2*time.Minute, "cp1", "w1")
@@ -162,9 +162,9 @@ func TestFirewallRemedyDuringRestore(t *testing.T) {
 		w.failFirewall("cp1", noNFTables)
 		s := w.named("cp1")
 		w.boot("cp1")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		_ = fakeUpkeep{s}.do("", func(u *upkept) { u.vote.Life.Inst = s.inst })
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.expectNoKubeadm("cp1", "repair the firewall on this server")
 	})
 }

@@ -248,7 +248,7 @@ func TestNoGenerationWithoutKubernetes(t *testing.T) {
 		for _, s := range w.servers {
 			s.setHealthy(false)
 		}
-		time.Sleep(time.Hour) // virtual: synctest
+		w.pass(time.Hour)
 		if w.book.lease.Generation != 0 {
 			t.Errorf("the Lease is %+v, expected generation 0", w.book.lease)
 		}
@@ -396,7 +396,7 @@ func TestLostTurnIsAskedForAgain(t *testing.T) {
 			}
 			return nil
 		})
-		time.Sleep(10 * time.Minute) // virtual: synctest; attempts are made, and none runs kubeadm
+		w.pass(10 * time.Minute) // attempts are made, and none runs kubeadm
 		if _, joins := w.ledger(); len(joins) != 0 {
 			t.Errorf("joined out of turn: %v", joins)
 		}

@@ -29,7 +29,7 @@ func TestJoiningServers(t *testing.T) {
 		w.joiner("w8", w.named("cp1").caHash()).expect = 7
 		w.joiner("w9", "sha256:another")
 		w.boot("cp1", "w8", "w9")
-		pass(time.Hour)
+		w.pass(time.Hour)
 		w.says("cp1", member.RollCall, "no leader yet: 2 of 2 votes needed, 1 present, missing: 1 server that never responded")
 		for _, name := range []string{"w8", "w9"} {
 			w.says(name, member.RollCall, "this server is joining the cluster with CA "+w.named(name).joinCA+" and is waiting for a server in that cluster to become reachable; check")
@@ -38,7 +38,7 @@ func TestJoiningServers(t *testing.T) {
 
 		w.boot("w1")
 		w.formed(5*time.Minute, "cp1", "w1", "w8")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.says("w9", member.RollCall, "the reachable servers belong to another cluster: cp1, w1, w8: CA "+w.named("cp1").caHash())
 		w.wantNoProblem(t, "cp1", "w1", "w8", "w9")
 		inits, joins := w.ledger()
@@ -67,7 +67,7 @@ func TestJoiningControlPlanes(t *testing.T) {
 		first := w.joiner("cp4", w.named("cp1").caHash())
 		first.expect = 1
 		w.boot("cp4")
-		pass(time.Hour)
+		w.pass(time.Hour)
 		w.says("cp4", member.RollCall, "this server is joining the cluster with CA "+first.joinCA)
 		if first.ownCAs != 0 {
 			t.Errorf("cp4 made CAs to lead with, %d times", first.ownCAs)
@@ -124,7 +124,7 @@ func TestJoiningSuperseded(t *testing.T) {
 		w.formed(time.Hour, "w8")
 		w.powerOff("cp1")
 		w.boot("cp2")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		order := election.Supersede{Dead: w.named("cp1").state.Hardware.HW}
 		if _, err := w.named("cp2").server().Supersede(t.Context(), true, order, "w1,w2,w8"); err != nil {
 			t.Fatal(err)
@@ -137,7 +137,7 @@ func TestJoiningSuperseded(t *testing.T) {
 		w.powerOff("w8")
 		late.nodeCA = "" // reset, as its sentence says
 		w.boot("w8")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.says("w8", member.RollCall, "this server is joining the cluster with CA "+late.joinCA)
 		w.powerOff("w8")
 		late.joinCA = w.named("cp2").caHash()

@@ -174,7 +174,7 @@ func TestFoundingPlaceAndApproval(t *testing.T) {
 			if _, err := server.ApproveKey(t.Context(), yes, member.Fingerprint(meant.key)); err != nil {
 				t.Fatal(err)
 			}
-			if pass(time.Minute); meant.Enrolled() != yes {
+			if w.pass(time.Minute); meant.Enrolled() != yes {
 				t.Errorf("with yes=%v it is enrolled: %v", yes, meant.Enrolled())
 			}
 		}
@@ -206,7 +206,7 @@ func TestReinstalledBehindTheDoor(t *testing.T) {
 			}
 			behindDoor(t, 3, 1, before, func(t *testing.T, w *world, on []string) {
 				name := on[slices.IndexFunc(on, func(n string) bool { return strings.HasPrefix(n, c.name) && n != w.inits[0] })]
-				pass(joinpolicy.KeySyncInterval)
+				w.pass(joinpolicy.KeySyncInterval)
 				w.powerOff(name)
 				w.reborn(name)
 				s := w.named(name)
@@ -216,7 +216,7 @@ func TestReinstalledBehindTheDoor(t *testing.T) {
 					w.formed(4*time.Minute, on...)
 					return
 				}
-				pass(3 * time.Minute)
+				w.pass(3 * time.Minute)
 				if w.awaitProblem(name, c.why); s.Enrolled() {
 					t.Error("it has a certificate")
 				}
@@ -259,7 +259,7 @@ func TestCloseAndOpenByApply(t *testing.T) {
 // 5,000 knocks from 250 addresses write nothing, and read what one does.
 func TestKnocksCostNothing(t *testing.T) {
 	behindDoor(t, 1, 0, nil, func(t *testing.T, w *world, _ []string) {
-		pass(time.Minute)
+		w.pass(time.Minute)
 		before := w.book.reads
 		for i := range 5000 {
 			from := agent.Caller{Inst: fmt.Sprintf("%032x", 5000+i), HW: fmt.Sprintf("%032x", 9000+i), Address: netip.AddrFrom4([4]byte{10, 9, 9, byte(i % 250)})}
@@ -272,7 +272,7 @@ func TestKnocksCostNothing(t *testing.T) {
 		if reads := w.book.reads - before; reads > 1 || len(w.bound) != 1 || len(knocks) != joinpolicy.MaxJoinRequests || strings.Contains(knocks[0].Name, "\x1b") {
 			t.Errorf("%d reads, %d keys, %d knocks, the first %q", reads, len(w.bound), len(knocks), knocks[0].Name)
 		}
-		if pass(2 * joinpolicy.RequestTTL); len(w.status("cp1").Door.Knocks) > 0 {
+		if w.pass(2 * joinpolicy.RequestTTL); len(w.status("cp1").Door.Knocks) > 0 {
 			t.Error("those that have gone are still listed")
 		}
 	})
@@ -321,7 +321,7 @@ func TestRotateAgentCA(t *testing.T) {
 		if _, err := server.Replace(t.Context(), true, "w2"); err != nil {
 			t.Fatal(err)
 		}
-		if pass(joinpolicy.KeySyncInterval + joinpolicy.MaxViewAge); w.named("w1").keys.refuses() != 1 {
+		if w.pass(joinpolicy.KeySyncInterval + joinpolicy.MaxViewAge); w.named("w1").keys.refuses() != 1 {
 			t.Error("the worker has not heard that w2 was removed")
 		}
 	})

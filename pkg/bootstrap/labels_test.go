@@ -43,11 +43,11 @@ func TestWorkloadsOnControlPlanes(t *testing.T) {
 		if r, err := w.apply("cp1", true, nil, "controlPlanes: 1", "controlPlanes: 1, workloads: all"); err != nil || r.Is != 1 {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if r, err := w.apply("cp1", true, nil); err != nil || r.Is != 2 {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		usual := plan.KubeadmMarks(true)
 		if diff := cmp.Diff([]plan.Marks{usual, {}, usual}, w.marksOf("cp1")); diff != "" {
 			t.Errorf("cp1 was given (-want +got):\n%s", diff)

@@ -29,7 +29,7 @@ func TestLearnerOfALostTurn(t *testing.T) {
 		})
 		w.powerOff(dead.name)
 		living := slices.DeleteFunc([]string{"cp1", "cp2", "cp3"}, func(n string) bool { return n == dead.name })
-		pass(3 * time.Minute)
+		w.pass(3 * time.Minute)
 		w.mu.Lock()
 		if w.learner != dead {
 			t.Error("its learner left before its turn was over")

@@ -229,7 +229,7 @@ func TestStoppedKeepsTheDirectory(t *testing.T) {
 			}
 			return errors.New("none did")
 		})
-		time.Sleep(2 * time.Minute) // virtual
+		w.pass(2 * time.Minute)
 		if !s.agent().session.Directory.Available.Load() {
 			t.Error("the directory of a server that stopped does not answer")
 		}

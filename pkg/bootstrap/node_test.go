@@ -43,7 +43,7 @@ func TestDeletedNodeComesBack(t *testing.T) {
 func TestDeletedNodeOfTheOnlyServerComesBack(t *testing.T) {
 	inCluster(t, 1, 0, func(t *testing.T, w *world, _ []string) {
 		w.deleteNode("cp1")
-		pass(30 * time.Second)
+		w.pass(30 * time.Second)
 		w.formed(time.Second, "cp1")
 		if got := w.returnedOf("cp1"); len(got) != 1 {
 			t.Errorf("cp1 came back %d times", len(got))
@@ -56,7 +56,7 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 	inCluster(t, 1, 1, func(t *testing.T, w *world, _ []string) {
 		w.powerOff("cp1")
 		w.deleteNode("w1")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.says("w1", member.Waiting, "a control plane to confirm that this server is still a member")
 		w.boot("cp1")
 		w.formed(time.Minute, "cp1", "w1")
@@ -65,7 +65,7 @@ func TestNodeOfRemovedServerStaysOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.deleteNode("w1")
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		w.says("w1", member.Waiting, "an operator to reset this server, which was removed from the cluster; to rejoin")
 		if got := w.returnedOf("w1"); len(got) != 1 {
 			t.Errorf("w1 came back %d times, expected once, before it was removed", len(got))
@@ -82,7 +82,7 @@ func TestLeavingServerDoesNotComeBack(t *testing.T) {
 			}
 			w.deleteNode(name)
 			w.awaitLeft(name)
-			pass(time.Minute)
+			w.pass(time.Minute)
 			if got := w.returnedOf(name); len(got) > 0 {
 				t.Errorf("%s came back", name)
 			}
@@ -99,7 +99,7 @@ func TestStatusSaysThatEtcdIsFull(t *testing.T) {
 			w.named("cp1").etcdFull = yes
 		}
 		full(true)
-		pass(20 * time.Second)
+		w.pass(20 * time.Second)
 		w.says("cp1", member.Waiting, "free space in etcd: the database is full (alarm NOSPACE)")
 		full(false)
 		w.formed(5*time.Second, "cp1")

@@ -24,7 +24,7 @@ func inVault(t *testing.T, planes int, encrypts bool, test func(t *testing.T, w 
 		w.book.vault.encrypts, w.book.configMaps, w.watchEvery = encrypts, map[string]versioned{}, time.Hour
 		w.runs("v1.37.0", "")
 		all := w.form()
-		pass(time.Minute) // until every server has stored the list of members
+		w.pass(time.Minute) // until every server has stored the list of members
 		w.fill()
 		test(t, w, all)
 	})
@@ -46,7 +46,7 @@ func (w *world) rotateSteps(on string, steps int) (last Rotation) {
 		if last, err = w.named(on).server().RotateEncryption(w.t.Context(), true, i == 0); err != nil || last.Done {
 			break
 		}
-		pass(41 * time.Second) // until the API servers have loaded their keys
+		w.pass(41 * time.Second) // until the API servers have loaded their keys
 	}
 	return last
 }
@@ -125,14 +125,14 @@ func TestRestoreReconciles(t *testing.T) {
 func TestRewoundConfigurationIsRepaired(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.runs("v1.36.8", "")
-		if pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.36.8" {
+		if w.pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.36.8" {
 			t.Error("without an order, the version may be an operator's downgrade in progress")
 		}
 		w.runs("v1.37.0", "")
 		w.order("v1.37.1")
 		w.does(allUpgraded)
 		w.runs("v1.37.0", "")
-		if pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.37.1" {
+		if w.pass(2 * etcdrestore.ReconcileInterval); w.stored().Version != "v1.37.1" {
 			t.Errorf("kubeadm-config has %+v", w.stored())
 		}
 	})

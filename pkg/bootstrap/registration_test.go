@@ -15,7 +15,7 @@ func TestDirectoryThatDoesNotStartIsExplained(t *testing.T) {
 	inWorld(t, 1, 0, func(t *testing.T, w *world) {
 		w.named("cp1").directoryFails = true
 		w.boot("cp1")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		st := w.named("cp1").agent().session.Board.Read()
 		if st.Phase != member.Enrolling || !strings.Contains(st.Problem, "muster-directory.service ended with 78") {
 			t.Errorf("phase %s, problem %q; expected the directory's", st.Phase, st.Problem)

@@ -30,7 +30,7 @@ func TestReplacesItself(t *testing.T) {
 		w.reborn(name)
 		w.boot(name)
 		w.awaitProblem(name, "will be replaced automatically once it has been unreachable")
-		time.Sleep(door.ReplaceAfter - time.Since(off) - 10*time.Second) // virtual
+		w.pass(door.ReplaceAfter - time.Since(off) - 10*time.Second)
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("%q left before its time", got)
 		}
@@ -60,9 +60,9 @@ func TestReplacesItselfLater(t *testing.T) {
 		w.powerOff("cp3")
 		w.reborn("cp2")
 		w.boot("cp2")
-		time.Sleep(door.ReplaceAfter) // virtual
+		w.pass(door.ReplaceAfter)
 		w.awaitProblem("cp2", "all other etcd members are healthy; waiting for cp3")
-		time.Sleep(10 * time.Minute) // virtual
+		w.pass(10 * time.Minute)
 		if got := w.departedNow(); len(got) > 0 {
 			t.Fatalf("%q left while cp3 is off", got)
 		}

@@ -129,7 +129,7 @@ func TestDataStaysUntilRestored(t *testing.T) {
 			})
 		}
 		w.awaitCause("cp2", "no space left")
-		time.Sleep(time.Minute) // virtual
+		w.pass(time.Minute)
 		if w.hasDone("stop cp2") != nil || w.hasDone("aside cp2") == nil {
 			t.Error("cp2 must stop, and keep its data")
 		}

@@ -42,7 +42,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				for _, off := range row.off {
 					w.powerOff(off)
 				}
-				pass(time.Minute) // until gossip has noticed
+				w.pass(time.Minute) // until gossip has noticed
 				if row.notReady {
 					w.named("cp1").agent().session.Board.Update(func(s *member.Status) { s.Restore = "restoring etcd data" })
 				}
@@ -62,7 +62,7 @@ func TestKeysAfterJoiningUnaware(t *testing.T) {
 				}
 				l.Publish(doing, err)
 				etcd.revision = 0 // it restarts meanwhile
-				pass(etcdrestore.KeysTimeout)
+				w.pass(etcdrestore.KeysTimeout)
 				if doing, err := l.Rejoin(t.Context(), life); doing.Pending {
 					t.Errorf("it still waits: %+v, %v", doing, err)
 				}

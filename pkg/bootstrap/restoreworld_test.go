@@ -282,7 +282,7 @@ func (w *world) survive(d disaster, planes []string) {
 		w.boot(d.on) // as systemd does
 	}
 	if d.cutAfter > 0 {
-		pass(d.cutAfter)
+		w.pass(d.cutAfter)
 		w.powerOff(d.on)
 		w.boot(d.on)
 	}

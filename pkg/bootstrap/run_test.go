@@ -96,7 +96,7 @@ func TestAllOffAndOn(t *testing.T) {
 func TestWaitIsExplained(t *testing.T) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		w.boot("cp1", "cp2", "w1")
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		if inits, _ := w.ledger(); len(inits) != 0 {
 			t.Errorf("kubeadm init ran on %v with 3 of 5 servers", inits)
 		}

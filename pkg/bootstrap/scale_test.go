@@ -25,7 +25,7 @@ func withWorkers(t *testing.T, workers int, test func(w *keptCluster, names []st
 			s.state, _, _ = election.Settle(nil, election.FromSpec(c.Spec), s.state.Hardware, s.inst)
 		}
 		w.form()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.runs("v1.37.0", "")
 		var names []string
 		ca := w.named("cp1").caHash()
@@ -38,7 +38,7 @@ func withWorkers(t *testing.T, workers int, test func(w *keptCluster, names []st
 		w.mu.Unlock()
 		w.turns.quiet.Store(true)
 		w.boot(names...)
-		pass(time.Second)
+		w.pass(time.Second)
 		w.turns.quiet.Store(false)
 		w.gossip()
 		w.turns.quiet.Store(true)
@@ -63,7 +63,7 @@ func (w *keptCluster) count(is func(*testServer) bool) (n int) {
 func (w *keptCluster) await(limit time.Duration, want int, what string, is func(*testServer) bool) time.Duration {
 	w.t.Helper()
 	began := time.Now()
-	for ; w.count(is) != want; pass(5 * time.Second) {
+	for ; w.count(is) != want; w.pass(5 * time.Second) {
 		if time.Since(began) > limit {
 			said := map[string]int{}
 			for _, s := range w.servers {
@@ -77,7 +77,7 @@ func (w *keptCluster) await(limit time.Duration, want int, what string, is func(
 
 func (w *keptCluster) callsPerSecond(over time.Duration) float64 {
 	before := w.turns.calls.Load()
-	pass(over)
+	w.pass(over)
 	return float64(w.turns.calls.Load()-before) / over.Seconds()
 }
 
@@ -95,7 +95,7 @@ func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 		}
 		w.on("cp1", func(*upkept) { w.turns.allowed = atOnce })
 		w.turns.slow.Store(100)
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		period := time.Duration(max(servers, 300)) * time.Second // in which each NotReady server asks all others once
 		load.idle = w.callsPerSecond(period)
 
@@ -110,7 +110,7 @@ func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 
 		w.on("cp1", func(u *upkept) { u.bad = "v1.37.2" })
 		w.order("v1.37.2")
-		pass(8 * time.Minute)
+		w.pass(8 * time.Minute)
 		if u := w.named("cp1").agent().session.Board.Read().Upkeep; u.State != member.UpkeepRolledBack {
 			t.Fatalf("cp1 did not roll back: %+v", u)
 		}

@@ -19,14 +19,14 @@ func threeOf(t *testing.T) *world {
 	if _, err := w.apply("cp1", true, nil, "controlPlanes: 1", "controlPlanes: 3"); err != nil {
 		t.Fatal(err)
 	}
-	pass(time.Minute)
+	w.pass(time.Minute)
 	for _, name := range []string{"cp2", "cp3"} {
 		w.add(name, len(w.servers))
 		w.named(name).joinCA = w.named("cp1").caHash()
 		w.boot(name)
 		w.formed(10*time.Minute, "cp1", name)
 	}
-	pass(time.Minute)
+	w.pass(time.Minute)
 	return w
 }
 
@@ -45,7 +45,7 @@ func TestShrink(t *testing.T) {
 			t.Fatalf("%+v, %v", r, err)
 		}
 		w.awaitLeft("cp3")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		const why = "spec revision 2 sets controlPlanes: 1, so this control plane is surplus; draining the node (since "
 		if got := w.status("cp2"); !strings.HasPrefix(got.Spared, why) || !strings.Contains(got.Spared, "default/held: ") || got.Phase != member.Ready {
 			t.Errorf("cp2 is %s and says %q, expected to wait for its pod", got.Phase, got.Spared)
@@ -54,7 +54,7 @@ func TestShrink(t *testing.T) {
 		delete(w.graves.pods, "cp2")
 		w.mu.Unlock()
 		w.awaitLeft("cp2")
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		w.formed(time.Minute, "cp1")
 		var order []string
 		for _, what := range w.departedNow() {
@@ -93,11 +93,11 @@ func TestShrinkIsTakenBack(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "controlPlanes: 1", "controlPlanes: 3"); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.mu.Lock()
 		w.graves.pods = nil
 		w.mu.Unlock()
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		w.formed(time.Minute, "cp1", "cp2", "cp3")
 		for _, name := range []string{"cp1", "cp2", "cp3"} {
 			if got := w.status(name).Spared; got != "" {
@@ -124,7 +124,7 @@ func TestShrinkDrainTimesOut(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, short...); err != nil {
 			t.Fatal(err)
 		}
-		pass(2 * time.Minute)
+		w.pass(2 * time.Minute)
 		got, cordoned := w.status("cp3").Drain, fakeUpkeep{w.named("cp3")}.get().cordoned
 		if got.Task != member.TaskScaleDown || !got.RetryAt.After(time.Now()) || !strings.Contains(got.Reason, "budget web") || cordoned {
 			t.Fatalf("after the timeout: %+v, cordoned: %t", got, cordoned)
@@ -145,7 +145,7 @@ func TestOtherNumbersSpareNobody(t *testing.T) {
 		w.cluster = c
 		w.mu.Unlock()
 		w.boot("cp3")
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		w.formed(time.Minute, all...)
 	})
 }

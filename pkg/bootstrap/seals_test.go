@@ -180,7 +180,7 @@ func (w *world) renewals() []string {
 // sees looks each second until there is no error.
 func (w *world) sees(limit time.Duration, what string, look func() error) {
 	w.t.Helper()
-	for began := time.Now(); ; pass(time.Second) {
+	for began := time.Now(); ; w.pass(time.Second) {
 		err := look()
 		if err == nil {
 			return

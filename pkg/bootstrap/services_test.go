@@ -164,7 +164,7 @@ func (w *world) expect(step string, want map[string]string) {
 func TestServicesAreAnnounced(t *testing.T) {
 	balanced(t, 3, 2, func(t *testing.T, w *world) {
 		w.form()
-		pass(time.Second)
+		w.pass(time.Second)
 		w.expect("no Service", map[string]string{"cp1": "", "w1": "", "w2": ""})
 		p := w.named("w1").speaking.plan
 		if len(p.Prefixes) > 0 || p.HealthURL != "" || p.ServiceURL != "https://10.96.0.1:443/readyz" {
@@ -178,9 +178,9 @@ func TestServicesAreAnnounced(t *testing.T) {
 		}
 
 		w.expose("147.75.40.9", "147.75.40.10")
-		pass(time.Second)
+		w.pass(time.Second)
 		w.expect("for less than 2 s", map[string]string{"w1": ""})
-		pass(1500 * time.Millisecond)
+		w.pass(1500 * time.Millisecond)
 		both := "147.75.40.9 147.75.40.10"
 		w.expect("after 2 s", map[string]string{"cp1": "", "w1": both, "w2": both})
 		w.named("w1").balancers.change(func(b *balancers) {
@@ -191,7 +191,7 @@ func TestServicesAreAnnounced(t *testing.T) {
 			b.services = slices.Clone(b.services)
 			b.services[0].Local, b.services[0].HealthPort = true, 31999
 		})
-		pass(time.Second)
+		w.pass(time.Second)
 		w.expect("other labels, and policy Local", map[string]string{"cp1": both, "w1": "", "w2": "147.75.40.9http://10.0.0.9:31999/healthz 147.75.40.10"})
 		silent := func(step string) {
 			if got := w.named("w2").strays; len(got) != 2 || got[1].To.String() != "147.75.40.9/32" || !got[1].Silent {
@@ -202,7 +202,7 @@ func TestServicesAreAnnounced(t *testing.T) {
 		w.powerOff("w2") // the agent alone
 		w.named("w2").balancers.change(func(b *balancers) { b.away = true })
 		w.boot("w2")
-		pass(10 * time.Second)
+		w.pass(10 * time.Second)
 		silent("a new agent without the API")
 
 		status := w.named("w1").server().Status(t.Context()).Network.Services
@@ -221,14 +221,14 @@ func TestServicesOutliveTheAPI(t *testing.T) {
 			s.balancers.change(func(b *balancers) { b.labels = nil })
 		}
 		w.expose("147.75.40.9")
-		pass(5 * time.Second)
+		w.pass(5 * time.Second)
 		both := map[string]string{"cp1": "147.75.40.9", "w1": "147.75.40.9"}
 		w.expect("before", both)
 		for _, s := range w.servers {
 			s.balancers.change(func(b *balancers) { b.away = true })
 		}
 		lost := time.Now()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.expect("without the API", both)
 		for _, name := range []string{"w1", "cp1"} {
 			s := w.named(name)
@@ -241,20 +241,20 @@ func TestServicesOutliveTheAPI(t *testing.T) {
 				}
 				return nil
 			})
-			pass(5 * time.Second)
+			w.pass(5 * time.Second)
 			w.expect("after a restart of "+name, both)
 			if n := s.speaking.plans - before; n != 1 {
 				t.Errorf("%s: the speaker got %d plans, expected the one that it has", name, n)
 			}
 		}
 		w.named("w1").balancers.change(func(b *balancers) { b.away = false })
-		pass(time.Second)
+		w.pass(time.Second)
 		w.expect("with the API again", both)
 		if st := w.named("w1").agent().session.Board.Read().Network.Services; !st.LostSince.IsZero() || st.Announced != 1 {
 			t.Errorf("status of w1: %+v", st)
 		}
 		w.named("w1").balancers.change(func(b *balancers) { b.services = nil })
-		pass(time.Second)
+		w.pass(time.Second)
 		w.expect("the Service is gone", map[string]string{"cp1": "147.75.40.9", "w1": ""})
 	})
 }
@@ -264,12 +264,12 @@ func TestSilentSpeaker(t *testing.T) {
 	balanced(t, 1, 1, func(t *testing.T, w *world) {
 		w.form()
 		w.expose("147.75.40.9")
-		pass(6 * time.Second)
+		w.pass(6 * time.Second)
 		speaks := func(p *plan.Announcement) member.NetworkStatus {
 			w.mu.Lock()
 			w.named("w1").speaking.plan = p
 			w.mu.Unlock()
-			pass(time.Minute)
+			w.pass(time.Minute)
 			return w.named("w1").server().Status(t.Context()).Network
 		}
 		with := w.named("w1").speaking.plan
@@ -297,7 +297,7 @@ func TestOldSpeakersTakeTurns(t *testing.T) {
 		w.boot("cp1", "cp2", "cp3")
 		w.formed(5*time.Minute, "cp1", "cp2", "cp3")
 		w.expose("147.75.40.9")
-		pass(5 * time.Minute)
+		w.pass(5 * time.Minute)
 		var began []time.Time
 		for _, name := range []string{"cp1", "cp2", "cp3"} {
 			s := w.named(name).speaking
@@ -319,7 +319,7 @@ func TestServicesAreWithdrawn(t *testing.T) {
 	balanced(t, 1, 2, func(t *testing.T, w *world) {
 		w.form()
 		w.expose("147.75.40.9")
-		pass(5 * time.Second)
+		w.pass(5 * time.Second)
 		if _, err := w.named("w1").server().Leaving(t.Context(), true, OrderLeave); err != nil {
 			t.Fatal(err)
 		}
@@ -356,7 +356,7 @@ func TestRemovedServerIsSilent(t *testing.T) {
 			balanced(t, 1, 2, func(t *testing.T, w *world) {
 				w.form()
 				w.expose("147.75.40.9")
-				pass(5 * time.Second)
+				w.pass(5 * time.Second)
 				w.expect("before", map[string]string{"w1": "147.75.40.9", "w2": "147.75.40.9"})
 				if c.off {
 					w.powerOff("w1") // the speaker runs on
@@ -370,7 +370,7 @@ func TestRemovedServerIsSilent(t *testing.T) {
 				} else {
 					w.deleteNode("w1")
 				}
-				pass(time.Minute)
+				w.pass(time.Minute)
 				w.expect("after", map[string]string{"w1": "no speaker", "w2": "147.75.40.9"})
 				if n := w.named("w1").server().Status(t.Context()).Network; len(n.Peers) > 0 || n.Services != nil && n.Services.Announced > 0 {
 					t.Errorf("status: %+v, %+v", n.Peers, n.Services)

@@ -26,7 +26,7 @@ func TestLargeDatabaseIsSavedOnce(t *testing.T) {
 			d.step = 3 * upkeep.SnapshotCheckInterval // the next control plane's turn comes after two
 		}
 		d.use(w)
-		pass(upkeep.FirstSnapshotDelay + 2*d.step + time.Minute)
+		w.pass(upkeep.FirstSnapshotDelay + 2*d.step + time.Minute)
 		if d.most.Load() > 1 || d.saved.Load() != 1 || w.snapshotStatus("w1").Newest.By != "cp1" {
 			t.Errorf("%d saved, up to %d at once; w1 has %+v", d.saved.Load(), d.most.Load(), w.snapshotStatus("w1"))
 		}
@@ -59,7 +59,7 @@ func TestSnapshotFromBeforeARestoreIsNotFresh(t *testing.T) {
 		before, _, err := k.SaveSnapshot(t.Context())
 		_ = fakeUpkeep{cp1}.do("", func(u *upkept) { u.vote.Life = election.Life{Number: 1, Inst: cp1.inst, Name: "cp1"} })
 		w.awaitRestored("cp1")
-		pass(time.Second)
+		w.pass(time.Second)
 		if err = errors.Join(err, k.EnsureFresh(t.Context(), time.Hour)); err != nil || cp1.agent().Upkeep.Snapshots.List()[0].SHA256 == before.SHA256 {
 			t.Errorf("no new snapshot was saved: %v", err)
 		}
@@ -81,18 +81,18 @@ func TestFailingUploadIsShownAndDelaysNoSnapshot(t *testing.T) {
 			return nil
 		}}
 		d.use(w)
-		pass(upkeep.FirstSnapshotDelay + 2*upkeep.SnapshotCheckInterval)
+		w.pass(upkeep.FirstSnapshotDelay + 2*upkeep.SnapshotCheckInterval)
 		hangs.Store(true)
-		pass(upkeep.SnapshotCheckInterval)
+		w.pass(upkeep.SnapshotCheckInterval)
 		for _, s := range w.servers {
 			w.on(s.name, func(u *upkept) { u.snapshots = nil })
 		}
-		pass(upkeep.SnapshotCheckInterval)
+		w.pass(upkeep.SnapshotCheckInterval)
 		if s := w.snapshotStatus("cp1"); s.Problem != "S3 answers 403" || s.UploadFailingSince.IsZero() || time.Since(s.UploadFailingSince) < 4*upkeep.SnapshotCheckInterval || d.saved.Load() != 2 {
 			t.Errorf("%d saved; %+v", d.saved.Load(), s)
 		}
 		close(repaired)
-		pass(time.Second)
+		w.pass(time.Second)
 		if s := w.snapshotStatus("cp1"); s.Problem != "" || !s.UploadFailingSince.IsZero() {
 			t.Errorf("after the repair: %+v", s)
 		}

@@ -148,7 +148,7 @@ spec:
 func newGrowing(t *testing.T) *world {
 	t.Helper()
 	w := newFormed(t)
-	pass(time.Minute)
+	w.pass(time.Minute)
 	return w
 }
 
@@ -214,10 +214,10 @@ func TestGrow(t *testing.T) {
 		if again, err := w.apply("cp1", true, nil, grow...); err != nil || cmp.Diff(r, again) != "" {
 			t.Fatalf("applied: %+v, %v", again, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.formed(time.Minute, "cp1", "cp2")
 		join("cp3", "cp4", "cp5")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.formed(time.Minute, "cp1", "cp2", "cp3", "cp4", "cp5")
 		want := map[string]string{"cp1": "control-plane 1", "cp2": "worker 1", "cp3": "control-plane 1", "cp4": "control-plane 1", "cp5": "worker 1"}
 		got := map[string]string{}
@@ -242,7 +242,7 @@ func TestGrow(t *testing.T) {
 		if r, err := w.apply("cp1", true, nil, "controlPlanes: 1", "controlPlanes: 5"); err != nil || r.Is != 2 {
 			t.Errorf("from three to five: %+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		join("cp6", "cp7", "cp8")
 		for name, want := range map[string]member.Role{"cp2": member.Worker, "cp6": member.ControlPlane, "cp7": member.ControlPlane, "cp8": member.Worker} {
 			if got := w.status(name); got.Role != want || got.Spec.Revision != 2 {
@@ -279,12 +279,12 @@ func TestApplyWaitsForATrial(t *testing.T) {
 		if r, err := w.apply("cp1", true, nil, "  network: {", "  network: {firewall: {mode: \"on\"}, "); err != nil || r.Is != 1 {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if lag := w.status("cp1").Spec.Lag; cp1.starts != before || lag != "spec revision 1 is deferred until the new agent's trial period ends (a few minutes at most)" {
 			t.Errorf("started %d times, expected %d; says %q", cp1.starts, before, lag)
 		}
 		trial(false)
-		pass(30 * time.Second)
+		w.pass(30 * time.Second)
 		if got := cp1.agent().Cluster.Spec.Network.Firewall.Mode; cp1.starts != before+1 || got != "on" {
 			t.Errorf("started %d times, expected %d; the firewall is %q", cp1.starts, before+1, got)
 		}
@@ -312,7 +312,7 @@ func TestApplyIsConditional(t *testing.T) {
 		if _, err := w.apply("cp1", true, revision(0), "v1.37.0", "v1.37.1"); !errors.Is(err, agent.ErrRefused) || !strings.Contains(err.Error(), "expected spec revision 0, but the cluster is on revision 1") {
 			t.Errorf("somebody else was faster: %v", err)
 		}
-		pass(30 * time.Second)
+		w.pass(30 * time.Second)
 		if got := w.named("cp1").agent().Cluster.Spec.Network.Firewall.Mode; got != "on" {
 			t.Errorf("the firewall is %q, expected what was applied", got)
 		}
@@ -321,7 +321,7 @@ func TestApplyIsConditional(t *testing.T) {
 		if r, err := w.apply("cp1", true, revision(1), append(firewall, "v1.37.0", "v1.37.1")...); err != nil || r.Is != 2 || r.Effect != change.NewServers {
 			t.Errorf("%+v, %v", r, err)
 		}
-		pass(30 * time.Second)
+		w.pass(30 * time.Second)
 		s := w.status("cp1")
 		if s.Spec.Revision != 2 || w.named("cp1").starts != before {
 			t.Errorf("%+v after %d starts more", s.Spec, w.named("cp1").starts-before)
@@ -338,7 +338,7 @@ func TestSpecOutlivesTheDirectory(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.1"); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.mu.Lock()
 		applied := *w.book.spec
 		w.book.spec = nil
@@ -346,7 +346,7 @@ func TestSpecOutlivesTheDirectory(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.2"); !errors.Is(err, agent.ErrNotReady) {
 			t.Errorf("applied to a directory without a spec: %v", err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if diff := cmp.Diff(&applied, w.book.spec); diff != "" {
@@ -363,7 +363,7 @@ func TestLagIsExplained(t *testing.T) {
 		w.mu.Lock()
 		w.book.spec = &member.Spec{Revision: 4, ControlPlanes: 1, Text: "kind: Another"}
 		w.mu.Unlock()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		for _, s := range w.named("cp1").server().Servers(t.Context()) {
 			if s.Spec.Revision != 0 || s.Spec.Newest != 4 || !strings.HasPrefix(s.Spec.Lag, "cannot use spec revision 4 on this server: ") {
 				t.Errorf("%+v", s.Spec)

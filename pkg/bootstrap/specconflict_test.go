@@ -25,13 +25,13 @@ func TestAnotherSpecOfThatNumber(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.1"); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.mu.Lock()
 		other := *w.book.spec
 		other.Text = strings.Replace(other.Text, "v1.37.1", "v1.37.2", 1)
 		w.book.spec = &other
 		w.mu.Unlock()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		for _, name := range []string{"cp1", "cp2"} {
 			if got := w.named(name).server().Status(t.Context()).Problem; !strings.Contains(got, "spec revision 1 on this server differs from the cluster's") {
 				t.Errorf("%s has the problem %q", name, got)
@@ -40,7 +40,7 @@ func TestAnotherSpecOfThatNumber(t *testing.T) {
 		if r, err := w.apply("cp1", true, nil, "v1.37.0", "v1.37.3"); err != nil || r.Is != 2 {
 			t.Fatalf("%+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		for _, name := range []string{"cp1", "cp2"} {
 			s := w.named(name).server().Status(t.Context())
 			if s.Problem != "" || s.Spec.Revision != 2 || !strings.Contains(w.named(name).kept.Text, "v1.37.3") {
@@ -71,7 +71,7 @@ func TestLostNumberIsNotGivenAgain(t *testing.T) {
 		if r, err := w.apply("cp1", true, &zero); err != nil || r.Is != 6 {
 			t.Errorf("with nothing that differs: %+v, %v", r, err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if s := w.status("cp1"); s.Spec.Revision != 6 || s.Problem != "" {
 			t.Errorf("it runs by revision %d, problem %q", s.Spec.Revision, s.Problem)
 		}

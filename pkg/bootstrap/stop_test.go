@@ -86,7 +86,7 @@ func TestTwin(t *testing.T) {
 		cp1 := w.named("cp1")
 		cp1.twin = netip.MustParseAddr("10.0.0.99")
 		w.boot("cp1")
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		if inits, _ := w.ledger(); len(inits) > 0 {
 			t.Error("kubeadm init ran although a copy of this disk is in sight")
 		}
@@ -377,13 +377,13 @@ func TestFlagsAreNotOvertaken(t *testing.T) {
 func TestVoteThatCannotBeWrittenIsNotAnswered(t *testing.T) {
 	inWorld(t, 3, 0, func(t *testing.T, w *world) {
 		w.boot("cp1")
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 		cp1 := w.named("cp1")
 		w.mu.Lock()
 		cp1.saveFails = true
 		w.mu.Unlock()
 		w.boot("cp2", "cp3")
-		pass(10 * time.Minute)
+		w.pass(10 * time.Minute)
 		if d := w.named("cp2").agent().session.Fence.Decree(); d.Phase != election.PhaseForming {
 			t.Errorf("3 votes decide, and cp1 could not write its own: %s", d.Phase)
 		}

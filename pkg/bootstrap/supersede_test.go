@@ -22,19 +22,19 @@ func deadLeader(t *testing.T, w *world) {
 	t.Helper()
 	w.named("cp1").initBlocks = make(chan struct{})
 	w.boot("cp1")
-	pass(time.Second) // it is in sight before a quorum is, so it leads
+	w.pass(time.Second) // it is in sight before a quorum is, so it leads
 	for _, s := range w.servers {
 		if s.name != "cp1" {
 			w.boot(s.name)
 		}
 	}
-	pass(time.Minute)
+	w.pass(time.Minute)
 	if st := w.named("cp1").agent().session.Board.Read(); st.Phase != member.Initialising || w.named("cp1").NodeCA() == "" {
 		t.Fatalf("cp1 is in phase %s", st.Phase)
 	}
 	w.powerOff("cp1")
 	w.named("cp1").initBlocks = nil
-	pass(time.Minute)
+	w.pass(time.Minute)
 }
 
 // TestSupersede: the holder of GO is gone for good between GO and sealed. Nobody
@@ -44,7 +44,7 @@ func TestSupersede(t *testing.T) {
 	for _, shape := range []struct{ controlPlanes, workers int }{{3, 2}, {3, 0}} {
 		inWorld(t, shape.controlPlanes, shape.workers, func(t *testing.T, w *world) {
 			deadLeader(t, w)
-			pass(30 * time.Minute)
+			w.pass(30 * time.Minute)
 			old := w.named("cp1")
 			for _, s := range w.servers {
 				if s == old {
@@ -60,7 +60,7 @@ func TestSupersede(t *testing.T) {
 			if err != nil || len(told) != 3 || !strings.HasPrefix(told[2], "DANGER: if cp1 is still running") {
 				t.Fatalf("%q, %v", told, err)
 			}
-			pass(time.Minute)
+			w.pass(time.Minute)
 			if inits, _ := w.ledger(); len(inits) != 0 || cp2.agent().session.Fence.Decree().Epoch != 0 {
 				t.Fatal("a dry run was carried out")
 			}
@@ -93,7 +93,7 @@ func (w *world) oldLeaderComesBack(t *testing.T) {
 	t.Helper()
 	old := w.named("cp1")
 	w.boot("cp1")
-	pass(10 * time.Minute)
+	w.pass(10 * time.Minute)
 	st := old.agent().session.Board.Read()
 	if st.Phase != member.Stopped || !old.down.Load() || !old.directoryDown.Load() || !strings.Contains(st.Problem, "which was superseded by an operator: cp2 is the leader of epoch 1") {
 		t.Errorf("the old leader is in phase %s, stopped its units: %v, says %q", st.Phase, old.down.Load(), st.Problem)
@@ -128,7 +128,7 @@ func TestSupersededWithoutANode(t *testing.T) {
 		}
 		// It was off before the others heard of GO, too: what they voted for comes to
 		// light when they can decide without it.
-		pass(time.Hour)
+		w.pass(time.Hour)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: cp1.state.Hardware.HW}
 		w.says("cp2", member.Deciding, "cp1 is the leader of epoch 0, but has not won the GO vote and is not responding; power it on, or wait 10m0s for the other servers to elect a new leader, "+
 			"which requires a quorum: 3 of 3 votes needed, 2 present, missing: cp1 (present: cp2, cp3); ")
@@ -139,7 +139,7 @@ func TestSupersededWithoutANode(t *testing.T) {
 		if _, err := cp2.server().LowerQuorum(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
-		pass(20 * time.Minute)
+		w.pass(20 * time.Minute)
 		for _, name := range []string{"cp2", "cp3"} {
 			w.says(name, member.Enrolling, "an agent certificate from cp1: cp1 was elected to create the first control plane and is not responding; ")
 			w.says(name, member.Enrolling, ": bootstrap supersede --epoch 0 --confirm-dead "+order.Dead)
@@ -165,7 +165,7 @@ func TestSupersedeSealed(t *testing.T) {
 		w.formed(time.Hour, "cp1", "w1", "w2")
 		w.powerOff("cp1")
 		w.boot("cp2")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		cp2, order := w.named("cp2"), election.Supersede{Dead: w.named("cp1").state.Hardware.HW}
 		for lost, want := range map[string]string{
 			"":     "the cluster was already formed in epoch 0",
@@ -214,7 +214,7 @@ func TestBuriedTakesNoPart(t *testing.T) {
 			w.powerOff("w1")
 			clone.down.Store(false)
 			w.boot("w1")
-			pass(time.Minute)
+			w.pass(time.Minute)
 		}
 		w.powerOff("w1")
 		clone.buried = ""

@@ -61,7 +61,7 @@ func TestSurplusWaitsForApproval(t *testing.T) {
 				w.boot(name)
 			}
 			waiting := w.settled(4, 5*time.Minute)
-			pass(time.Minute)
+			w.pass(time.Minute)
 			if again := w.settled(4, 0); !slices.Equal(waiting, again) || len(waiting) != 1 {
 				t.Fatalf("late=%v: waiting %v, then %v; expected one", late, waiting, again)
 			}

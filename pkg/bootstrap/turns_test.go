@@ -44,9 +44,9 @@ func TestNoStepTakesEtcdsQuorum(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inUpkeep(t, func(t *testing.T, w *keptCluster) {
 				w.save(cluster.Upkeep{Reboots: cluster.RebootsRequired})
-				pass(time.Minute)
+				w.pass(time.Minute)
 				w.powerOff("cp3")
-				pass(time.Minute)
+				w.pass(time.Minute)
 				if _, err := w.server("cp1").Replace(t.Context(), true, "cp3"); err != nil {
 					t.Fatal(err)
 				}
@@ -74,7 +74,7 @@ func (s *slowFetch) Prepare(ctx context.Context, _ string) error {
 func TestWindowClosesWhilePreparing(t *testing.T) {
 	inUpkeep(t, func(t *testing.T, w *keptCluster) {
 		w.save(cluster.Upkeep{Window: []cluster.Window{{From: "00:00", To: "00:10"}}})
-		pass(time.Minute)
+		w.pass(time.Minute)
 		// The agent's own loop has nothing to do, and would reset the status.
 		a := w.named("w1").agent()
 		host := a.Upkeep
@@ -83,7 +83,7 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 		slow, turn := &slowFetch{Task: k.Tasks[len(k.Tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		var err error
 		for claimed := false; slow.prepared < 2; claimed = slow.prepared > 0 {
-			pass(time.Second)
+			w.pass(time.Second)
 			_, err = k.Approach(t.Context(), slow, turn, claimed)
 		}
 		if err == nil || !strings.Contains(err.Error(), "the maintenance window opens at 2000-01-02") {
@@ -126,7 +126,7 @@ func TestLedgerRemembersAServerThatDiedInItsTurn(t *testing.T) {
 		w.says(15*time.Minute, "w2", "w1 holds the upkeep turn but has been unreachable for 1")
 		w.boot("w1")
 		w.does(allUpgraded)
-		pass(4 * time.Minute)
+		w.pass(4 * time.Minute)
 		if ledger, _, err := (fakeAuthority{w.named("cp1")}).ConfigMap(t.Context(), turns.LedgerName); err != nil || len(ledger) > 0 {
 			t.Errorf("the ledger has %v, %v", ledger, err)
 		}
@@ -142,7 +142,7 @@ func TestAgentUpgradePassesTheSameGate(t *testing.T) {
 		k := &keptCluster{world: w}
 		done := func(after time.Duration, want string) {
 			t.Helper()
-			pass(after)
+			w.pass(after)
 			w.pin(func(p *shelf) {
 				if got := strings.Join(p.order, " "); got != want {
 					t.Fatalf("upgraded: %q, expected %q", got, want)
@@ -199,7 +199,7 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 		w.turns.overlay.Store(name, own.Upkeep)
 	}
 	show("", "")
-	pass(rand.N(6 * time.Minute)) // its task becomes due while others take turns
+	w.pass(rand.N(6 * time.Minute)) // its task becomes due while others take turns
 	for show(task, member.UpkeepWaiting); session.Sleep(ctx, rand.N(5*time.Second)) == nil; {
 		all, err := w.named(name).agent().session.MemberStatuses(ctx)
 		wait, yield := err != nil, false
@@ -224,7 +224,7 @@ func (w *keptCluster) actAsReleased(ctx context.Context, name string, task membe
 		default:
 			show(task, member.UpkeepRunning)
 			w.on(name, func(*upkept) { w.begins(w.named(name), task) })
-			pass(time.Minute)
+			w.pass(time.Minute)
 			w.on(name, func(*upkept) { delete(w.turns.atWork, name) })
 			show("", "")
 			return

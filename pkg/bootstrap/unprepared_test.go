@@ -17,11 +17,11 @@ func TestUnpreparedServerIsNotElected(t *testing.T) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		w.named("cp1").prepareError = errors.New("kernel modules are not loaded")
 		w.boot("cp1")
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 		for _, name := range []string{"cp2", "cp3", "w1", "w2"} {
 			w.boot(name)
 		}
-		pass(time.Minute) // an unfit leader would abdicate only after two minutes
+		w.pass(time.Minute) // an unfit leader would abdicate only after two minutes
 		synctest.Wait()
 		if d := w.status("cp2").Decree; d.State != "sealed" || d.Epoch != 0 || d.LeaderName == "cp1" {
 			t.Errorf("decree %+v, want a sealed first epoch that another server leads", d)
@@ -37,7 +37,7 @@ func TestRollCallNamesTheHostFirewall(t *testing.T) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		w.named("w1").prepareError = closedPorts{errors.New("ufw is active")}
 		w.boot("w1")
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 		w.says("w1", member.RollCall, "no leader yet: ufw is active; ")
 	})
 }
@@ -53,9 +53,9 @@ func TestServerThatInstallsPackagesIsNotElected(t *testing.T) {
 	inWorld(t, 3, 0, func(t *testing.T, w *world) {
 		w.named("cp1").prepare = installsFor(time.Hour)
 		w.boot("cp1")
-		pass(2 * time.Second)
+		w.pass(2 * time.Second)
 		w.boot("cp2", "cp3")
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if d := w.status("cp2").Decree; d.State != "sealed" || d.Epoch != 0 || d.LeaderName == "cp1" {
 			t.Errorf("decree %+v, want a sealed first epoch that another server leads", d)
 		}
@@ -86,12 +86,12 @@ func TestPreparationErrorEndsWithItsStep(t *testing.T) {
 			return session.Sleep(ctx, time.Hour)
 		}
 		w.boot("cp1")
-		pass(15 * time.Second) // the second attempt is in the step that failed
+		w.pass(15 * time.Second) // the second attempt is in the step that failed
 		if s := w.status("cp1"); s.Problem != "ufw is active" {
 			t.Errorf("before the repair, the problem is %q", s.Problem)
 		}
 		repaired.Store(true)
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if s := w.status("cp1"); strings.Contains(s.Problem+s.Waiting, "ufw") {
 			t.Errorf("after the repair: problem %q, waiting for %q", s.Problem, s.Waiting)
 		}

@@ -35,7 +35,7 @@ func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
 			s.state, _, _ = election.Settle(nil, election.FromSpec(c.Spec), s.state.Hardware, s.inst)
 		}
 		w.form()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.runs("v1.37.0", "")
 		test(t, &keptCluster{w, c})
 	})
@@ -77,7 +77,7 @@ func (w *keptCluster) does(want string) {
 // says checks what a server says after a while.
 func (w *keptCluster) says(after time.Duration, name, want string) {
 	w.t.Helper()
-	pass(after)
+	w.pass(after)
 	s := w.named(name).agent().session.Board.Read()
 	if got := fmt.Sprintf("%s %s: %s%s; cordoned: %t", s.Upkeep.Task, s.Upkeep.State, s.Upkeep.Detail, s.Snapshots.Problem, fakeUpkeep{w.named(name)}.get().cordoned); !strings.Contains(got, want) {
 		w.t.Fatalf("%s says %q, expected %q", name, got, want)
@@ -221,7 +221,7 @@ func TestAgentBeforeJoin(t *testing.T) {
 		w.shelf.pinned, w.shelf.running["cp1"] = "new", "new"
 		w.add("w1", 1)
 		w.mu.Unlock()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.named("w1").joinCA = w.named("cp1").caHash()
 		w.boot("w1")
 		w.formed(3*time.Minute, "w1")

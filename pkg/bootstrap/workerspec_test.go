@@ -58,7 +58,7 @@ func TestWorkersGetWhatTheyRunBy(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "  network: {", guarded+"  network: {"); err != nil {
 			t.Fatal(err)
 		}
-		pass(3 * time.Minute)
+		w.pass(3 * time.Minute)
 		whole, less := w.kept("cp1"), w.kept("w2")
 		if less.Revision != 1 || strings.Contains(less.Text, "for-control-planes") || !strings.Contains(less.Text, "for-all") {
 			t.Errorf("the worker keeps revision %d:\n%s", less.Revision, less.Text)
@@ -98,7 +98,7 @@ func TestSpecForBothReleases(t *testing.T) {
 			if _, err := w.apply("cp1", true, nil, "  network: {", changes+"  network: {"); err != nil {
 				t.Fatal(err)
 			}
-			pass(time.Minute)
+			w.pass(time.Minute)
 		}
 		apply(guarded)
 		if got := answer(agent.SpecRequest{}) + ", " + answer(agent.SpecRequest{Narrow: true}); got != "whole, narrow" {
@@ -154,17 +154,17 @@ func TestSpecReachesWhoLostItsRow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withWorker(t)
 		defer w.shutdown()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		inst := w.named("w2").inst
 		w.mu.Lock()
 		w.rows = slices.DeleteFunc(w.rows, func(m member.Member) bool { return m.Inst == inst })
 		delete(w.book.mirror, inst)
 		w.mu.Unlock()
-		pass(time.Minute)
+		w.pass(time.Minute)
 		if _, err := w.apply("cp1", true, nil, "  network: {", guarded+"  network: {"); err != nil {
 			t.Fatal(err)
 		}
-		pass(3 * time.Minute)
+		w.pass(3 * time.Minute)
 		if s := w.status("w2"); s.Spec != (member.SpecStatus{Revision: 1, Newest: 1}) {
 			t.Errorf("%+v", s.Spec)
 		}
@@ -179,7 +179,7 @@ func TestWorkerBecomesControlPlane(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "  network: {", guarded+"  network: {", "controlPlanes: 1", "controlPlanes: 3"); err != nil {
 			t.Fatal(err)
 		}
-		pass(time.Minute)
+		w.pass(time.Minute)
 		w.add("cp3", len(w.servers))
 		cp3 := w.named("cp3")
 		cp3.joinCA = w.named("cp1").caHash()

@@ -29,8 +29,16 @@ var removedFlags = func() map[string][]string {
 }()
 
 var (
-	// inputFlag matches the flags that name a file which the component reads.
-	inputFlag = regexp.MustCompile(`(file|config|certificate-authority)$`)
+	// inputFlags name a file that the component needs. Sources: kubernetes 1.36.3 and etcd 3.6.8.
+	inputFlags = strings.Fields(`admission-control-config-file audit-policy-file audit-webhook-config-file authentication-config
+		authentication-token-webhook-config-file authorization-config authorization-policy-file authorization-webhook-config-file
+		egress-selector-config-file encryption-provider-config kubelet-certificate-authority oidc-ca-file token-auth-file tracing-config-file
+		client-ca-file requestheader-client-ca-file tls-cert-file tls-private-key-file tls-sni-cert-key config
+		config-file client-crl-file peer-crl-file peer-client-cert-file peer-client-key-file`)
+	// fileFlag matches other flags that probably name a file, if their value is an absolute path.
+	fileFlag = regexp.MustCompile(`(file|config)$`)
+	// imageDirs exist in a container without a volume.
+	imageDirs = []string{"/dev", "/proc", "/etc/ssl/certs"}
 	// outputFlags name a file that the component writes.
 	outputFlags = []string{"audit-log-path", "log-outputs"}
 )
@@ -71,11 +79,16 @@ func (v *validator) componentArgs() {
 				}
 			case slices.Contains(outputFlags, a.Name):
 				v.outputFile(at+".value", a, pod)
-			case inputFlag.MatchString(a.Name) && a.Value != "":
+			case slices.Contains(inputFlags, a.Name) && a.Value != "", fileFlag.MatchString(a.Name) && path.IsAbs(a.Value):
 				v.inputFile(at+".value", a.Name, a.Value, pod)
+			default:
+				v.flagValue(at+".value", a, c.program)
 			}
 		}
+		v.volumeTypes(pod.at, c.ExtraVolumes)
 	}
+	v.authorizationModes()
+	v.etcdTiming()
 }
 
 // podFiles describes the host paths that a component's pod can see.
@@ -136,8 +149,12 @@ func (p podFiles) mountHint(file, hostPath, options string) string {
 }
 
 func (v *validator) inputFile(at, flag, file string, pod podFiles) {
-	x, rest, ok := volumeOf(pod.byMountPath, file)
+	absolute := path.Join("/", file) // the components run in the root directory
+	x, rest, ok := volumeOf(pod.byMountPath, absolute)
 	switch {
+	case !ok && below(absolute, imageDirs) != "":
+	case !ok && !slices.Contains(inputFlags, flag):
+		v.warnf(at, pod.mountHint(file, file, "readOnly: true, pathType: File"), "--%s appears to name the file %q, but no volume mounts it in the pod, so %s cannot read it", flag, abbreviate(file), pod.program)
 	case !ok:
 		v.failf(at, pod.mountHint(file, file, "readOnly: true, pathType: File"), "--%s names %q, but no volume mounts that file in the pod, so %s cannot start", flag, abbreviate(file), pod.program)
 	case below(x.HostPath+rest, volatile) != "":
@@ -156,6 +173,16 @@ func (v *validator) outputFile(at string, a ExtraArg, pod podFiles) {
 			v.warnf(at, pod.mountHint(file, path.Dir(file), "pathType: DirectoryOrCreate"), "--%s names %q, but no volume mounts that file in the pod, so the log is lost when %s restarts", a.Name, abbreviate(file), pod.program)
 		case x.ReadOnly:
 			v.failf(at, "remove "+pod.volumePaths[x.Name]+".readOnly", "--%s names %q, but its volume is read-only, so %s cannot start", a.Name, abbreviate(file), pod.program)
+		}
+	}
+}
+
+// volumeTypes finds files that are mounted as directories.
+func (v *validator) volumeTypes(at string, volumes []ExtraVolume) {
+	extensions := []string{".yaml", ".yml", ".json", ".conf", ".kubeconfig", ".csv", ".pem", ".crt", ".key"}
+	for i, x := range volumes {
+		if strings.HasPrefix(x.PathType, "Directory") && slices.Contains(extensions, path.Ext(x.HostPath)) {
+			v.warnf(index(at+".extraVolumes", i)+".pathType", "use File", "%q appears to be a file, which cannot be mounted as %s", abbreviate(x.HostPath), x.PathType)
 		}
 	}
 }

@@ -19,6 +19,7 @@ func (v *validator) consistency() {
 	v.publicAddresses(known)
 	v.hostAddresses(known)
 	v.announcedHosts()
+	v.serviceNames()
 	v.podsPerNode()
 	v.componentArgs()
 	v.kubeletSettings()

@@ -23,7 +23,7 @@ func TestConsistencyOfLargeFiles(t *testing.T) {
 		s.Discovery = append(s.Discovery, Discovery{Subnet: single(address(1, i)).String()})
 		s.Servers.Eligible.List = append(s.Servers.Eligible.List, name)
 		s.Kubernetes.Nodes = append(s.Kubernetes.Nodes, NodeRule{Match: NodeMatch{Hostname: "*" + name}})
-		s.Kubernetes.APIServer.ExtraArgs = append(s.Kubernetes.APIServer.ExtraArgs, ExtraArg{"a-file", "/a/" + name})
+		s.Kubernetes.APIServer.ExtraArgs = append(s.Kubernetes.APIServer.ExtraArgs, ExtraArg{"token-auth-file", "/a/" + name})
 		s.Kubernetes.APIServer.ExtraVolumes = append(s.Kubernetes.APIServer.ExtraVolumes, ExtraVolume{Name: name, HostPath: "/b/" + name, MountPath: "/b/" + name})
 		s.Registries = append(s.Registries, Registry{Name: name, Username: "a", Mirrors: []string{"https://192.168.0.1"}})
 		s.Network.LoadBalancer.Pools = append(s.Network.LoadBalancer.Pools, Pool{Addresses: []netip.Prefix{single(address(2, i))}})

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,6 +92,9 @@ func TestDiscoveryReach(t *testing.T) {
 		replacing("", seeds, "{subnet: 10.0.1.0/24}"),
 		replacing("", seeds, "{subnet: private}"),
 		replacing("warning discovery: use", seeds, "{subnet: private}", "10.0.1.3/24", "10.0.2.3/24"),
+		replacing("", seeds, "{subnet: 10.0.1.1-10.0.1.20}"),
+		replacing("", seeds, "{multicast: true}"),
+		replacing("warning discovery: use", seeds, "{multicast: true}", "10.0.1.3/24", "10.0.2.3/24"),
 		replacing("warning discovery[0].static[1]: remove it", "10.0.1.2]", "10.0.1.9]"),
 		replacing("warning discovery[0].subnet: remove", seeds, "{subnet: 10.0.0.0/24}, {dns: k8s.corp.net}"),
 		replacing("warning discovery[0].static[1]: use 10.0.5.2", "{address: 10.0.1.2/24}", "{address: 10.0.5.2/24}, {address: 10.0.1.2/24}"),
@@ -134,6 +138,9 @@ func TestSelectors(t *testing.T) {
 		inKubernetes("", "nodes: [{match: {hostname: n1}"+taint+"]"),
 		inKubernetes("warning kubernetes.nodes[0].taints[0]: remove it", "nodes: [{match: {role: control-plane}"+taint+"]"),
 		inKubernetes("warning kubernetes.nodes[1].taints[0]: remove it", `nodes: [{match: {hostname: "n[12]"}`+taint+", {match: {hostname: n3}"+taint+"]"),
+		inKubernetes("warning kubernetes.nodes[0].taints[0]: set spec.servers.workloads: all", "nodes: [{match: {role: worker}"+taint+"]", "controlPlanes: 3", "controlPlanes: 1"),
+		inKubernetes("warning kubernetes.nodes[0].taints[0]: set", `nodes: [{match: {hostname: "n[23]"}`+taint+"]", "controlPlanes: 3", "controlPlanes: 1, eligible: {list: [n1]}"),
+		inKubernetes("", "nodes: [{match: {hostname: n2}"+taint+"]", "controlPlanes: 3", "controlPlanes: 1, eligible: {list: [n1]}"),
 		replacing("warning servers.eligible.list[1]: remove it", "controlPlanes: 3", "controlPlanes: 1, eligible: {list: [N1.corp.net, n4]}"),
 		replacing("error servers.eligible: remove it", "controlPlanes: 3", `controlPlanes: 3, eligible: {hostname: "cp*"}`, "platform: static", "platform: nocloud"),
 		inSpec("warning servers.electors[1]: remove it", "identity: {source: metadata}", "expect: 3", "electors: ["+id+", "+other+"], expect: 3"),
@@ -167,6 +174,14 @@ func TestHostAddresses(t *testing.T) {
 		replacing("error static[2].bgpNeighbors[0].peerIPs[0]: use", n3, fmt.Sprintf(peer, "10.0.1.3")),
 		replacing("error kubernetes.endpoint: use", "api.corp.net", "0.0.0.0"),
 		replacing("error kubernetes.endpoint: use", "api.corp.net", "10.0.1.255"),
+		replacing("warning kubernetes.endpoint: use", "api.corp.net", "10.0.1.254", n3, routed),
+		replacing("warning static[2].bgpNeighbors[0].peerIPs[0]: set spec.static[2].bgpNeighbors[0].multihop: true", n3, fmt.Sprintf(peer, "10.9.0.1")),
+		replacing("warning static[2].bgpNeighbors[0].customerIP: remove it", n3, routed, "peerAS: 2", "peerAS: 2, customerIP: 10.0.1.1"),
+		replacing("", n3, routed, "peerAS: 2", "peerAS: 2, customerIP: 10.0.1.3"),
+		inSpec("warning network.elasticIPs[0].address: use", "network: {elasticIPs: [10.0.1.255]}", n3, routed),
+		inSpec("", "network: {elasticIPs: [10.0.1.50], bgp: {services: builtin}, loadBalancer: {pools: [{name: a, addresses: [10.0.1.240-10.0.1.250]}]}}",
+			n3, routed, "expect: 3", "workloads: all, expect: 3", "static: [10.0.1.1, 10.0.1.2]", "subnet: 10.0.1.0/24"),
+		inSpec("warning proxy.https: use", `proxy: {https: "http://0.0.0.0:3128"}`),
 		inSpec("error proxy.https: use", `proxy: {https: "http://224.0.0.1:3128"}`),
 		inSpec("error network.elasticIPs[0].address: remove spec.network.elasticIPs[0],", "network: {elasticIPs: [{address: 10.0.1.254/32, on: control-planes}]}", n3, routed),
 		inSpec("warning network.loadBalancer.pools[0].addresses[0]: remove spec.network.bgp.services", "network: {bgp: {services: builtin}, loadBalancer: {pools: [{name: a, addresses: [10.0.1.240/28]}]}}",
@@ -180,14 +195,49 @@ func s3Line(endpoint, more string) string {
 
 func TestCalledHosts(t *testing.T) {
 	runChecks(t,
-		inSpec("error upkeep.snapshots.s3.endpoint: set", s3Line("192.168.0.20:9000", "")),
+		inSpec("warning upkeep.snapshots.s3.endpoint: set", s3Line("192.168.0.20:9000", "")),
 		inSpec("warning upkeep.snapshots.s3.endpoint: use", s3Line("127.0.0.1:9000", "")),
-		inSpec("error proxy.https: set", `proxy: {https: "http://172.16.0.1:3128"}`),
+		inSpec("warning proxy.https: set", `proxy: {https: "http://172.16.0.1:3128"}`),
 		inSpec("warning registries[0].mirrors[0]: set spec.kubernetes.serviceSubnets: [10.96.0.0/16]", `registries: [{name: docker.io, mirrors: ["https://192.168.0.20"]}]`),
-		inKubernetes("error kubernetes.imageRepository: set", "imageRepository: 192.168.0.20:5000/k8s"),
-		inKubernetes("error kubernetes.oidc.issuer: set", `oidc: {issuer: "https://192.168.0.20:8443/realms/k8s", clientID: a}`),
+		inKubernetes("warning kubernetes.imageRepository: set", "imageRepository: 192.168.0.20:5000/k8s"),
+		inKubernetes("warning kubernetes.oidc.issuer: set", `oidc: {issuer: "https://192.168.0.20:8443/realms/k8s", clientID: a}`),
 		inSpec("warning agent.urls[0]: remove it", `agent: {urls: ["http://10.0.1.2:8080/bootstrap"], sha256: {amd64: `+strings.Repeat("a", 64)+"}}"),
 	)
+}
+
+func TestServiceNames(t *testing.T) {
+	runChecks(t,
+		replacing("warning kubernetes.endpoint: use", "api.corp.net", "kubernetes.default.svc"),
+		replacing("", "api.corp.net", "api.svc.corp.net"),
+		inKubernetes("warning kubernetes.endpoint: use", "dnsDomain: k8s.corp.net", "api.corp.net", "a.b.svc.k8s.corp.net"),
+		replacing("warning discovery[0].dns: use", "static: [10.0.1.1, 10.0.1.2]", "dns: a.b.svc.cluster.local"),
+		inSpec("warning upkeep.snapshots.s3.endpoint: use", s3Line("minio.minio.svc.cluster.local:9000", "")),
+		inKubernetes("warning kubernetes.imageRepository: use", "imageRepository: registry.kube-system.svc/k8s"),
+	)
+}
+
+func TestMessagesQuoteRangesAsWritten(t *testing.T) {
+	for _, text := range []string{"10.0.1.1-10.0.1.20", "10.0.1.241-10.0.1.254", "169.254.0.1-169.254.0.9"} {
+		file := edited(t, "static servers.workloads: all && static[0].addresses[0].gateway: 10.0.1.254 && static[0].bgpNeighbors: [{customerAS: 1, peerAS: 2, peerIPs: [10.0.1.100]}] && "+
+			"network: {bgp: {services: builtin}, loadBalancer: {pools: [{name: a, addresses: ["+text+"]}]}}")
+		problems := check(file)
+		if len(problems) == 0 || slices.ContainsFunc(problems, func(p Problem) bool { return strings.Count(p.Message, text) != 1 }) {
+			t.Errorf("%s: %v", text, problems)
+		}
+	}
+}
+
+func TestIssuersOfProviders(t *testing.T) {
+	for issuer, wrong := range map[string]bool{
+		"accounts.google.com": false, "accounts.google.com/": true, "login.microsoftonline.com/common/v2.0": true,
+		"login.microsoftonline.com/{tenant}/v2.0": true, "login.corp.net/common/v2.0": false,
+	} {
+		want := ""
+		if wrong {
+			want = "warning kubernetes.oidc.issuer: "
+		}
+		runChecks(t, inKubernetes(want, `oidc: {clientID: a, issuer: "https://`+issuer+`"}`))
+	}
 }
 
 func TestS3Region(t *testing.T) {
@@ -256,6 +306,18 @@ func TestComponentArgs(t *testing.T) {
 		arg("error", "apiServer", admission, "/etc/ab/c.yaml", "hostPath: /etc/a, mountPath: /etc/a", ".value: set"),
 		arg("error", "apiServer", admission, "/srv/a/c.yaml", "hostPath: /srv/a, mountPath: /a/", `.value: use "/a/c.yaml"`),
 		arg("warning", "apiServer", admission, "/a/c.yaml", "hostPath: /tmp/a, mountPath: /a", ".value: use"),
+		arg("", "apiServer", "runtime-config", "api/all=true", "", ""),
+		arg("", "apiServer", admission, "etc/kubernetes/pki/a.yaml", "", ""),
+		arg("", "apiServer", "token-auth-file", "/dev/null", "", ""),
+		arg("warning", "controllerManager", "cloud-config", "/etc/cloud.conf", "", ".value: set"),
+		arg("", "apiServer", "tls-min-version", "VersionTLS13", "", ""),
+		arg("error", "etcd", "tls-min-version", "1.3", "", ".value: use TLS1.3"),
+		arg("", "apiServer", "event-ttl", "24h", "", ""),
+		arg("", "apiServer", "min-request-timeout", "300", "", ""),
+		arg("", "etcd", "auto-compaction-retention", "8", "", ""),
+		arg("", "etcd", "heartbeat-interval", "200", "", ""),
+		arg("error", "etcd", "heartbeat-interval", "201", "", ".value: use 100, or set"),
+		inKubernetes("warning kubernetes.scheduler.extraVolumes[0].pathType: use File", "scheduler: {extraVolumes: [{name: a, hostPath: /a.yaml, mountPath: /a.yaml, pathType: DirectoryOrCreate}]}"),
 		arg("", "apiServer", "etcd-prefix", "/registry", "", ""),
 		arg("", "apiServer", "audit-log-path", "-", "", ""),
 		arg("warning", "apiServer", "audit-log-path", "/var/log/a/a.log", "", ".value: set"),
@@ -291,4 +353,8 @@ func TestNodeSettings(t *testing.T) {
 	} {
 		runChecks(t, inKubernetes(want, line))
 	}
+	runChecks(t,
+		inKubernetes("", "kubelet: {maxPods: 400}", "  servers:", "  network: {podNetwork: none}\n  servers:"),
+		inKubernetes("warning kubernetes.kubeProxy.metricsBindAddress: remove it", "kubeProxy: {metricsBindAddress: '0.0.0.0:10250'}"),
+	)
 }

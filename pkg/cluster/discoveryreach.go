@@ -22,15 +22,21 @@ func (v *validator) discoveryReach(known knownServers) {
 	type miss struct{ path, hint, message string }
 	var misses []miss
 	var found, private, dynamic bool
+	scanned, useful := v.scannedRanges(), map[string]bool{}
+	for i, d := range v.Spec.Discovery {
+		if p, err := netip.ParsePrefix(d.Subnet); err == nil && len(addressesIn(nodes, p)) > 0 {
+			useful[or(scanned[i], d.Subnet)] = true
+		}
+	}
 	for i, d := range v.Spec.Discovery {
 		at := index("spec.discovery", i)
 		private = private || d.Subnet == SubnetPrivate
 		dynamic = dynamic || d.DNS != "" || d.Multicast || d.PacketAPI != (PacketAPI{})
-		if p, err := netip.ParsePrefix(d.Subnet); err == nil {
-			if len(addressesIn(nodes, p)) > 0 {
+		if _, err := netip.ParsePrefix(d.Subnet); err == nil {
+			if subnet := or(scanned[i], d.Subnet); useful[subnet] {
 				found = true
 			} else {
-				misses = append(misses, miss{at + ".subnet", "remove " + at, fmt.Sprintf("%s contains no server's node address", p)})
+				misses = append(misses, miss{at + ".subnet", "remove " + at, subnet + " contains no server's node address"})
 			}
 		}
 		for j, a := range d.Static {
@@ -53,23 +59,26 @@ func (v *validator) discoveryReach(known knownServers) {
 	for _, m := range misses {
 		v.warnf(m.path, m.hint, "%s, so it does not help discovery", m.message)
 	}
-	if !found && !dynamic {
-		v.privateSubnets(known, nodes, hint)
+	switch {
+	case !found && !dynamic && v.Spec.Platform != PlatformPacket: // Packet metadata has the size of the network
+		v.oneSubnet(known, nodes, hint, "subnet: private scans a server's own networks")
+	case !slices.ContainsFunc(v.Spec.Discovery, func(d Discovery) bool { return !d.Multicast }):
+		v.oneSubnet(known, nodes, hint, "multicast reaches only one layer 2 network")
 	}
 }
 
-// privateSubnets checks that `subnet: private` connects all servers. It only warns, because the
-// agent also scans networks that the platform and the interfaces report.
-func (v *validator) privateSubnets(known knownServers, nodes []netip.Addr, hint string) {
+// oneSubnet checks a method that needs all servers on one network. It only warns, because the
+// platform and the interfaces may report other networks, and subnets can share a link.
+func (v *validator) oneSubnet(known knownServers, nodes []netip.Addr, hint, reach string) {
 	largest := 0
 	for _, s := range known.list {
-		if s.node.IsSingleIP() || v.Spec.Platform == PlatformPacket {
-			return // the interface or the platform has the size of the network
+		if s.node.IsSingleIP() {
+			return // the interface has the size of the network
 		}
 		largest = max(largest, len(addressesIn(nodes, s.node.Masked())))
 	}
 	if largest < len(nodes) {
-		v.warnf("spec.discovery", hint, "subnet: private scans a server's own networks, but no subnet in spec.static has more than %d of the %d servers; servers in different subnets cannot find each other", largest, len(nodes))
+		v.warnf("spec.discovery", hint, "%s, but no subnet in spec.static has more than %d of the %d servers; servers in different subnets cannot find each other", reach, largest, len(nodes))
 	}
 }
 

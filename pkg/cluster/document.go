@@ -13,12 +13,14 @@ import (
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // MaxBytes is the largest cluster file that is read: a thousand servers in
 // spec.static take a fifth of it, and user-data of its size is refused by every
 // platform but those that carry files.
-const MaxBytes = 1 << 20
+const MaxBytes = input.MaxDocument
 
 // maxDepth is how deep mappings and lists may be nested: configuration of
 // containerd, the deepest that is passed on, has eight levels.

@@ -45,6 +45,15 @@ func (v *validator) issuer(at, address string) {
 	if err != nil {
 		return
 	}
+	tenant, _, _ := strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
+	switch {
+	case u.Host == "accounts.google.com" && u.Path == "/":
+		v.warnf(at, "use https://accounts.google.com", "Google's issuer has no trailing slash, so the API server would reject every token")
+	case strings.ContainsAny(u.Path, "{}<>"):
+		v.warnf(at, "copy the iss claim from one of the provider's tokens", "appears to contain a placeholder, so the API server would reject every token")
+	case u.Host == "login.microsoftonline.com" && (tenant == "common" || tenant == "organizations" || tenant == "consumers"):
+		v.warnf(at, "copy the iss claim from one of the provider's tokens; it contains your tenant ID", "Microsoft Entra ID issues no tokens as %q, so the API server would reject every token", tenant)
+	}
 	for _, e := range issuerEndpoints {
 		switch {
 		case !e.path.MatchString(u.Path):

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/input"
 )
 
 // Limits on the shape of a file. With MaxBytes, they bound the time and memory of validation.
@@ -13,9 +15,8 @@ const (
 	maxValues = 175_000
 	// maxPathBytes is the total length of their paths, which the report keeps.
 	maxPathBytes = 48 << 20
-	// maxIncluded is the total size of the files that a cluster file names. It leaves room for
-	// UTF-16, because the result is limited to MaxBytes anyway.
-	maxIncluded = 2 * MaxBytes
+	// maxIncluded is the total size of the files that a cluster file names.
+	maxIncluded = input.MaxIncluded
 )
 
 // Limits on what is compared with every server, or copied to every server.

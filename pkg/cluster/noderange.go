@@ -63,6 +63,9 @@ func (v *validator) podsPerNode() {
 	if v.Spec.Network.PodNetwork == PodNetworkCalico {
 		return // a node claims another block when its blocks are full
 	}
+	if v.Spec.Network.PodNetwork == "" && v.given("spec.network.podNetwork") {
+		return // none: the user's own pod network may not use the nodes' ranges
+	}
 	k := v.Spec.Kubernetes
 	pods, given := k.Kubelet["maxPods"].(int)
 	if !given {

@@ -34,7 +34,7 @@ func (v *validator) kubeletSettings() {
 	}
 	for key, own := range map[string]int{"port": 10250, "healthzPort": 10248, "readOnlyPort": 0} {
 		if port, ok := c[key].(int); ok && port != own {
-			v.freePort(kubeletKey+key, port)
+			v.freePort(v.failf, kubeletKey+key, port)
 		}
 	}
 	v.clusterDNS()
@@ -130,16 +130,16 @@ func (v *validator) kubeProxySettings() {
 		address, _ := k.KubeProxy[key].(string)
 		_, text, _ := net.SplitHostPort(address)
 		if port, err := strconv.Atoi(text); err == nil && port != own {
-			v.freePort(kubeProxyKey+key, port)
+			v.freePort(v.warnf, kubeProxyKey+key, port) // kube-proxy runs without these listeners
 		}
 	}
 }
 
 // freePort checks that nothing else on a server listens on a TCP port.
-func (v *validator) freePort(at string, port int) {
+func (v *validator) freePort(report func(path, hint, format string, args ...any), at string, port int) {
 	for _, l := range v.Spec.Listeners() {
 		if l.Protocol == "tcp" && l.PortRange != NodePorts && int(l.First) <= port && port <= int(l.Last) {
-			v.failf(at, "remove it, or use a free port", "port %d is already used by %s", port, l.Program)
+			report(at, "remove it, or use a free port", "port %d is already used by %s", port, l.Program)
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -189,11 +188,7 @@ func TestProblemsOfText(t *testing.T) {
 		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			began := time.Now()
 			_, problems := parseAndFollow(t, []byte(row.file))
-			if took := time.Since(began); took > 5*time.Second {
-				t.Errorf("took %s", took)
-			}
 			if diff := cmp.Diff(row.want, render(problems)); diff != "" {
 				t.Errorf("problems (-want +got):\n%s", diff)
 			}

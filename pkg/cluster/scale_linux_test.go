@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"math"
 	"reflect"
 	"runtime"
 	"strings"
@@ -209,8 +210,9 @@ type budget struct {
 
 func newBudget(t *testing.T) budget {
 	b := budget{size: MaxBytes - 2000}
-	if testing.Short() {
-		b.size = 16 << 10
+	if testing.Short() && *largeSize == 0 {
+		// Small files take milliseconds, which a busy machine distorts. Only allocations are limited.
+		return budget{size: 16 << 10, cpu: math.MaxInt64}
 	}
 	b.size = cmp.Or(*largeSize, b.size)
 	reference := []byte("[" + repeated(MaxBytes/2, ", ", func(i int) string { return fmt.Sprint("n", i) }) + "]")
@@ -229,9 +231,10 @@ func (b budget) check(t *testing.T, file string, parse func([]byte) []Problem) {
 		t.Fatalf("the file has %d bytes, so it would not be validated", len(file))
 	}
 	var problems []Problem
-	cpu, bytes := time.Hour, uint64(0)
-	for try := 0; try < 3 && cpu > b.cpu; try++ { // garbage from an earlier case may be collected during this one
-		cpu, bytes = cost(t, func() { problems = parse([]byte(file)) })
+	run := func() { problems = parse([]byte(file)) }
+	cpu, bytes := cost(t, run)
+	for try := 0; try < 2 && cpu > b.cpu; try++ { // garbage from an earlier case may be collected during this one
+		cpu, bytes = cost(t, run)
 	}
 	t.Logf("%d bytes, %d problems: %s, %d MB allocated", len(file), len(problems), cpu, bytes>>20)
 	if most := uint64(1500*b.size + 8<<20); cpu > b.cpu || bytes > most {

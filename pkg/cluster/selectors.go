@@ -77,7 +77,7 @@ func (v *validator) knownElectors(known knownServers) {
 		if s.ID == "" {
 			return
 		}
-		ids[metadataHardwareID(s.ID)] = true
+		ids[hardwareID("metadata", s.ID)] = true
 	}
 	electors := v.Spec.Servers.Electors
 	var unknown []int
@@ -87,7 +87,7 @@ func (v *validator) knownElectors(known knownServers) {
 		}
 	}
 	if len(unknown) > 0 && len(unknown) == len(electors) {
-		v.errorf(at, "remove it; all servers then vote", "no elector is a server in spec.static, so the cluster cannot form; with identity.source: metadata, the hardware ID of %s is %s", known.list[0].name(), metadataHardwareID(known.list[0].ID))
+		v.errorf(at, "remove it; all servers then vote", "no elector is a server in spec.static, so the cluster cannot form; with identity.source: metadata, the hardware ID of %s is %s", known.list[0].name(), hardwareID("metadata", known.list[0].ID))
 		return
 	}
 	for _, i := range unknown {
@@ -95,9 +95,9 @@ func (v *validator) knownElectors(known knownServers) {
 	}
 }
 
-// metadataHardwareID must agree with device.HW, which this package cannot import.
-func metadataHardwareID(id string) string {
-	sum := sha256.Sum256([]byte("muster hw v1 metadata " + id))
+// hardwareID must agree with device.HW, which this package cannot import.
+func hardwareID(fact, id string) string {
+	sum := sha256.Sum256([]byte("muster hw v1 " + fact + " " + id))
 	return hex.EncodeToString(sum[:16])
 }
 
@@ -118,6 +118,8 @@ func (v *validator) nodeRuleTargets(known knownServers) {
 	taintedRoles, taintedServers := map[string]bool{}, map[string]bool{}
 	taintedRoles["worker"] = !v.formed && v.Spec.Servers.Expect == v.Spec.Servers.ControlPlanes
 	budget, reported := maxRuleMatches, false
+	servers, taintedWorkers, lastWorker := v.Spec.Servers, 0, ""
+	rolesKnown := decided && len(eligible) == servers.ControlPlanes
 	for i, r := range v.Spec.Kubernetes.Nodes {
 		at, m := index("spec.kubernetes.nodes", i), r.Match
 		taint := slices.IndexFunc(r.Taints, func(t NodeTaint) bool { return t.Effect != "PreferNoSchedule" && t.Key != "CriticalAddonsOnly" })
@@ -129,7 +131,10 @@ func (v *validator) nodeRuleTargets(known knownServers) {
 			for _, s := range known.list {
 				if selects(m, s) {
 					matched = true
-					if taint >= 0 && m.Role == "" {
+					if taint >= 0 && m.Role == "" && !taintedServers[s.path] {
+						if !eligible[s.path] {
+							taintedWorkers++
+						}
 						taintedServers[s.path] = true
 					}
 				}
@@ -138,6 +143,9 @@ func (v *validator) nodeRuleTargets(known knownServers) {
 				v.unmatchedRule(at, m, known, selects)
 			}
 		}
+		if taint >= 0 && lastWorker == "" && (taintedRoles["worker"] || rolesKnown && taintedWorkers == len(known.list)-len(eligible)) {
+			lastWorker = index(at+".taints", taint)
+		}
 		all := taintedRoles[""] || taintedRoles["worker"] && taintedRoles["control-plane"] || known.allNames && len(taintedServers) == len(known.list)
 		if taint >= 0 && all && !reported {
 			reported = true
@@ -145,6 +153,9 @@ func (v *validator) nodeRuleTargets(known knownServers) {
 				v.warnf(index(at+".taints", taint), "remove it, or match only a subset of the nodes", "leaves no node without a taint, which prevents CoreDNS from running, so pods cannot resolve Service names")
 			}
 		}
+	}
+	if lastWorker != "" && !reported && servers.Workloads != WorkloadsAll && servers.Expect > servers.ControlPlanes {
+		v.warnf(lastWorker, "set spec.servers.workloads: all, or leave some workers without a taint", "taints the last worker, and control planes run no workloads, so pods without a toleration stay Pending")
 	}
 }
 

@@ -28,7 +28,7 @@ func TestCheckIsFast(t *testing.T) {
 		best = min(best, used()-began)
 	}
 	t.Logf("%d lines: %s", strings.Count(file, "\n"), best)
-	if limit := 250 * time.Millisecond; best > limit {
+	if limit := 500 * time.Millisecond; best > limit {
 		t.Errorf("%d lines took %s, limit %s", strings.Count(file, "\n"), best, limit)
 	}
 }

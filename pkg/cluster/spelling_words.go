@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"net"
 	"regexp"
@@ -95,8 +94,7 @@ func (v *validator) uuids() {
 			if v.Spec.Identity.Source == "metadata" {
 				fact, meaning, id = "metadata", "platform ID", ids[i]
 			}
-			sum := sha256.Sum256([]byte("muster hw v1 " + fact + " " + id))
-			hint := fmt.Sprintf("use %x; this is the hardware ID for that %s, shown as hw in `bootstrap status -o json`", sum[:16], meaning)
+			hint := fmt.Sprintf("use %s; this is the hardware ID for that %s, shown as hw in `bootstrap status -o json`", hardwareID(fact, id), meaning)
 			if v.Spec.Identity.Source == "mac" {
 				hint = "remove it; with spec.identity.source: mac, list the hw field of `bootstrap status -o json` instead"
 			}

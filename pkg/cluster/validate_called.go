@@ -3,13 +3,15 @@ package cluster
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"strings"
 	"sync"
 )
 
-// calledHost is a host that servers connect to, and that the file gives by its IP address.
+// calledHost is a host that servers connect to, and that the file names.
 type calledHost struct {
-	path, what string
-	addr       netip.Addr
+	path, what, name string
+	addr             netip.Addr // invalid for a DNS name
 }
 
 // Kinds of called hosts that have rules of their own.
@@ -20,11 +22,17 @@ const (
 	hostIssuer   = "OIDC issuer"
 )
 
+// calledHosts returns the hosts that the file gives by their IP addresses.
 func (s Spec) calledHosts() []calledHost {
+	return slices.DeleteFunc(s.namedHosts(), func(h calledHost) bool { return !h.addr.IsValid() })
+}
+
+func (s Spec) namedHosts() []calledHost {
 	var out []calledHost
 	add := func(path, what, address string) {
-		if a, err := netip.ParseAddr(hostOf(address)); err == nil {
-			out = append(out, calledHost{path, what, a.Unmap().WithZone("")})
+		if name := hostOf(address); name != "" {
+			a, _ := netip.ParseAddr(name)
+			out = append(out, calledHost{path, what, name, a.Unmap().WithZone("")})
 		}
 	}
 	add("spec.metadata.url", "metadata service", s.MetadataSource.URL)
@@ -81,7 +89,8 @@ func (v *validator) called() []span {
 		}
 	}
 	for _, h := range v.Spec.calledHosts() {
-		if h.what != hostRegistry { // may be a Service of this cluster
+		// These may be Services of this cluster, or at an address that the cluster never assigns.
+		if !slices.Contains([]string{hostRegistry, hostS3, hostIssuer, "proxy", "image repository"}, h.what) {
 			add(h.path, h.what, h.addr)
 		}
 	}
@@ -131,6 +140,25 @@ func (v *validator) rangeHint(what string, p netip.Prefix, hosts []calledHost) s
 		return hint
 	}
 	return "use an address outside " + p.String()
+}
+
+// serviceNames finds names that only the cluster's DNS resolves. Servers and pods on the host
+// network use the host's resolver. It only warns, because that resolver may have been told the name.
+func (v *validator) serviceNames() {
+	endpoint, _, _ := v.Spec.Kubernetes.Endpoint.HostPort()
+	hosts := append(v.Spec.namedHosts(), calledHost{path: endpointKey, what: "endpoint", name: endpoint})
+	for i, d := range v.Spec.Discovery {
+		hosts = append(hosts, calledHost{path: index("spec.discovery", i) + ".dns", what: "discovery name", name: d.DNS})
+	}
+	qualified := ".svc." + v.Spec.Kubernetes.DNSDomain
+	for _, h := range hosts {
+		if h.what == hostRegistry && strings.HasSuffix(h.path, ".name") {
+			continue // its mirrors may be contacted instead
+		}
+		if name := strings.TrimSuffix(strings.ToLower(h.name), "."); strings.HasSuffix(name, ".svc") || strings.HasSuffix(name, qualified) || strings.HasSuffix(name, ".svc.cluster.local") {
+			v.warnf(h.path, "use a name or an address that the servers can reach without the cluster's DNS", "%s %q is the name of a Service, which only pods resolve; servers and control plane components use the host's DNS", h.what, abbreviate(h.name))
+		}
+	}
 }
 
 // calledServer warns about a host that is one of the cluster's own servers.

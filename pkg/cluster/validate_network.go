@@ -145,10 +145,14 @@ type span struct {
 	exclusive  bool
 	own        netip.Addr // of a server's subnet: the server's address in it
 	elsewhere  bool       // servers call it, wherever it is: the routers may lead it to them
+	written    string     // the range FIRST-LAST that the prefix is a part of, if any
 }
 
 // String is the span as a person calls it.
 func (a span) String() string {
+	if a.written != "" {
+		return a.what + " " + a.written
+	}
 	if a.prefix.IsSingleIP() {
 		return a.what + " " + a.prefix.Addr().String()
 	}
@@ -161,6 +165,7 @@ const (
 	serviceRange = "service range"
 	elasticIP    = "Elastic IP"
 	poolRange    = "pool range"
+	scannedRange = "discovery range"
 )
 
 // announced says that routers lead the range to servers, wherever they cut it from.
@@ -177,6 +182,8 @@ func (a span) overlaps(b span) bool {
 		return false // two ranges of one family in one list are reported as such
 	case a.announced() && b.elsewhere, b.announced() && a.elsewhere:
 		return false
+	case a.announced() && b.what == scannedRange, b.announced() && a.what == scannedRange:
+		return false // agents do not answer on announced addresses, so a scan passes over them
 	case a.announced() && b.own.IsValid():
 		return a.prefix.Contains(b.own)
 	case b.announced() && a.own.IsValid():
@@ -207,13 +214,17 @@ func (v *validator) spans() []span {
 		add(index("spec.network.elasticIPs", i)+".address", elasticIP, e.Address, true)
 	}
 	for i, p := range v.Spec.Network.LoadBalancer.Pools {
+		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
-			add(fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j), poolRange, a.Masked(), true)
+			if add(fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j), poolRange, a.Masked(), true) {
+				spans[len(spans)-1].written = written[j]
+			}
 		}
 	}
+	scanned := v.scannedRanges()
 	for i, d := range v.Spec.Discovery {
-		if p, err := netip.ParsePrefix(d.Subnet); err == nil {
-			add(index("spec.discovery", i)+".subnet", "discovery range", p.Masked(), false)
+		if p, err := netip.ParsePrefix(d.Subnet); err == nil && add(index("spec.discovery", i)+".subnet", scannedRange, p.Masked(), false) {
+			spans[len(spans)-1].written = scanned[i]
 		}
 		for j, a := range d.Static {
 			add(fmt.Sprintf("spec.discovery[%d].static[%d]", i, j), "discovery address", single(a), false)

@@ -112,8 +112,9 @@ func (v *validator) services() {
 			v.errorf(index(at, i)+".name", renamed(p.Name, i), "%q is already used by pools[%d]", abbreviate(p.Name), j)
 		}
 		names[p.Name] = i
+		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
-			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a)
+			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a, written[j])
 		}
 	}
 	if bgp.Services == ServicesCalico && !v.stored {
@@ -156,9 +157,10 @@ func (v *validator) ownServices() {
 		if p.Retired {
 			retired++
 		}
+		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
 			if f := familyOf(a.Addr()); a.IsValid() && bgp.Services == ServicesBuiltin && !slices.Contains(families, f) && v.fine("spec.kubernetes.serviceSubnets") {
-				v.warnf(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), fmt.Sprintf("remove it; in a new cluster, add an IPv%d range to serviceSubnets and podSubnets", f), "%s will not be used: Services in this cluster are IPv%d-only", a, 10-f)
+				v.warnf(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), fmt.Sprintf("remove it; in a new cluster, add an IPv%d range to serviceSubnets and podSubnets", f), "%s will not be used: Services in this cluster are IPv%d-only", or(written[j], a.String()), 10-f)
 			}
 		}
 	}
@@ -195,7 +197,7 @@ func (v *validator) prefixLimit(at string, limit int) {
 var linkLocal = []netip.Prefix{netip.MustParsePrefix("169.254.0.0/16"), netip.MustParsePrefix("fe80::/10")}
 
 // pool checks one range of a pool.
-func (v *validator) pool(path string, p netip.Prefix) {
+func (v *validator) pool(path string, p netip.Prefix, written string) {
 	if !p.IsValid() {
 		return
 	}
@@ -207,8 +209,8 @@ func (v *validator) pool(path string, p netip.Prefix) {
 	case p != p.Masked():
 		v.errorf(path, "use "+p.Masked().String(), "%s has host bits set", p)
 	case !isUnicast(p.Addr()) || linkLocal[0].Overlaps(p) || linkLocal[1].Overlaps(p):
-		v.errorf(path, v.withoutPoolRange(path)+", or use a range that the routers route to the servers", "%s cannot be announced", p)
+		v.errorf(path, v.withoutPoolRange(path)+", or use a range that the routers route to the servers", "%s cannot be announced", or(written, p.String()))
 	case p.Addr().BitLen()-p.Bits() > most && p.Addr().Is4():
-		v.errorf(path, resized(p, p.Addr().BitLen()-most)+" or a smaller range", "%s is too large for a pool", p)
+		v.errorf(path, resized(p, p.Addr().BitLen()-most)+" or a smaller range", "%s is too large for a pool", or(written, p.String()))
 	}
 }

@@ -348,7 +348,7 @@ func TestNodeSettings(t *testing.T) {
 		"kubelet: {enforceNodeAllocatable: [pods, kube-reserved]}":                   "error kubernetes.kubelet.enforceNodeAllocatable: use [pods]",
 		"kubelet: {readOnlyPort: 9761}":                                              "error kubernetes.kubelet.readOnlyPort: remove it",
 		"kubeProxy: {metricsBindAddress: '0.0.0.0:10249'}":                           "",
-		"kubeProxy: {mode: IPVS}":                                                    "error kubernetes.kubeProxy.mode: use ipvs",
+		"kubeProxy: {mode: IPVZ}":                                                    "error kubernetes.kubeProxy.mode: use ipvs",
 		"kubeProxy: {clusterCIDR: 10.244.0.0/16}":                                    "warning kubernetes.kubeProxy.clusterCIDR: remove it",
 	} {
 		runChecks(t, inKubernetes(want, line))

@@ -149,6 +149,8 @@ func (d *decoder) value(n *yaml.Node, path string, tag reflect.StructTag, v refl
 			d.scalar(n, path, tag, v)
 		} else if n.Kind == yaml.MappingNode || isNull(n) {
 			d.structure(n, path, v)
+		} else if hint, message := ambiguity(n, v.Type()); message != "" {
+			d.refuse(n, path, hint, "%s %s", quoted(n), message)
 		} else {
 			d.refuse(n, path, asMapping(v.Type(), path, n), "expected a mapping, got %s", describe(n))
 		}

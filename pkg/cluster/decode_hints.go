@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"gopkg.in/yaml.v3"
 
@@ -77,10 +79,7 @@ func asElement(t reflect.Type, path string, n *yaml.Node) string {
 func oneLineHint(t reflect.Type, n *yaml.Node) string {
 	switch text := abbreviate(n.Value); {
 	case !isWord(n) || text != n.Value:
-	case t == reflect.TypeFor[ExtraArg]() && strings.Contains(text, " --"):
-		first, _, _ := strings.Cut(text, " --")
-		return "use " + first + "; write each flag as a separate element"
-	case t == reflect.TypeFor[ExtraArg]() && argument.MatchString(text):
+	case t == reflect.TypeFor[ExtraArg]() && argument.MatchString(text) && !isNumber(text):
 		return "use --" + text + "=true, or another value after the ="
 	case t == reflect.TypeFor[NodeTaint]() && taintLine.MatchString(text+":NoSchedule"):
 		return "use " + text + ":NoSchedule, or the effect PreferNoSchedule or NoExecute"
@@ -90,6 +89,20 @@ func oneLineHint(t reflect.Type, n *yaml.Node) string {
 		return `use "Sat 02:00-05:00"; the form is [DAYS] FROM-TO [ZONE]`
 	}
 	return ""
+}
+
+// ambiguity describes a taint or window on one line that is well-formed but easily misread.
+func ambiguity(n *yaml.Node, t reflect.Type) (hint, message string) {
+	switch {
+	case !isWord(n):
+	case t == reflect.TypeFor[NodeTaint]() && taintRemoval.MatchString(n.Value):
+		return "remove it; to add the taint instead, omit the final hyphen", "is kubectl's syntax for removing a taint, but this list can only add taints"
+	case t == reflect.TypeFor[Window]():
+		if likely := withBothMeridiems(n.Value); likely != n.Value {
+			return fmt.Sprintf("use %q, or the 24-hour clock", likely), "has am or pm on only one of its times"
+		}
+	}
+	return "", ""
 }
 
 // asList is the hint for a value in place of a list that may be one element or several.
@@ -133,6 +146,9 @@ func asPairs(t reflect.Type, n *yaml.Node) string {
 var numberAndUnit = regexp.MustCompile(`(?i)(\d{1,4}) *([smhdw]?)`)
 
 func durationHint(text string) string {
+	if seconds, err := strconv.ParseUint(text, 10, 32); err == nil && seconds >= 60 {
+		return fmt.Sprintf("use %ds, or another unit: m, h, d or w", seconds)
+	}
 	if number := strings.TrimSpace(strings.TrimSuffix(text, "M")); isNumber(number) && len(number) < 10 {
 		return fmt.Sprintf("use %sm, or another unit: s, h, d or w", number)
 	}
@@ -243,6 +259,17 @@ func booleanHint(text string) string {
 		return "use false"
 	}
 	return "use true, or false"
+}
+
+// roundedHint is the hint for a duration or size that is not a whole number of its key's unit.
+func roundedHint(path, text string) string {
+	if age, err := input.Duration(text); err == nil && age > 0 && strings.HasSuffix(path, ".audit.maxAge") {
+		return fmt.Sprintf("use %d; this key counts whole days", (age-1)/(24*time.Hour)+1)
+	}
+	if size, err := input.Size(text); err == nil && size > 0 && size < 1<<50 && strings.HasSuffix(path, ".audit.maxSize") && strings.ContainsFunc(text, unicode.IsLetter) {
+		return fmt.Sprintf("use %d; this key counts whole megabytes", (size-1)>>20+1)
+	}
+	return ""
 }
 
 func numberHint(text string, tag reflect.StructTag, high float64) string {

@@ -19,7 +19,7 @@ func TestKubeadmOptions(t *testing.T) {
 		`certSANs: [api.example.net, "*.example.net", 10.0.0.5]`:                                                       "",
 		`certSANs: ["https://x"]`:                                                                                      `error: certSANs[0]: "https://x" is not a valid DNS name or IP address`,
 		`imageRepository: mirror.example.net:5000/k8s/core`:                                                            "",
-		`imageRepository: https://mirror.example.net`:                                                                  `error: imageRepository: "https://mirror.example.net" is not a valid image repository: must not have a scheme, a tag or a trailing slash`,
+		`imageRepository: ftp://mirror.example.net`:                                                                    `error: imageRepository: "ftp://mirror.example.net" is not a valid image repository: must not have a scheme, a tag or a trailing slash`,
 		`apiServer: {extraArgs: [{name: profiling, value: false}]}`:                                                    `warning: apiServer.extraArgs[0]: --profiling is passed to kube-apiserver without validation`,
 		`apiServer: {extraArgs: [{name: v=4, value: ""}]}`:                                                             `error: apiServer.extraArgs[0].name: "v=4" is not a valid flag name`,
 		`apiServer: {extraArgs: [{name: bind-address, value: "::"}]}`:                                                  `error: apiServer.extraArgs[0]: --bind-address is managed by muster or kubeadm and cannot be overridden`,

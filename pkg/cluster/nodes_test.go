@@ -15,7 +15,7 @@ func TestNodeRules(t *testing.T) {
 		`{match: {all: true, role: worker}, labels: {a: b}}`:                                                               "spec.kubernetes.nodes[0].match.all: cannot be combined with other match keys",
 		`{match: {hostname: "gpu-["}, labels: {a: b}}`:                                                                     `spec.kubernetes.nodes[0].match.hostname: "gpu-[" is not a valid pattern`,
 		`{match: {hostname: "gpu_*"}, labels: {a: b}}`:                                                                     `spec.kubernetes.nodes[0].match.hostname: "gpu_*" matches no server: node names cannot contain "_"`,
-		`{match: {role: master}, labels: {a: b}}`:                                                                          `spec.kubernetes.nodes[0].match.role: unsupported value "master"`,
+		`{match: {role: leader}, labels: {a: b}}`:                                                                          `spec.kubernetes.nodes[0].match.role: unsupported value "leader"`,
 		`{match: {all: true}, labels: {muster.dev/marks: x}}`:                                                              "spec.kubernetes.nodes[0].labels.muster.dev/marks: the prefix muster.dev is reserved for muster",
 		`{match: {all: true}}`:                                                                                             "spec.kubernetes.nodes[0]: must set at least one label or taint",
 		`{match: {all: true}, labels: {"a b": c}}`:                                                                         `spec.kubernetes.nodes[0].labels.a b: "a b" is not a valid key`,

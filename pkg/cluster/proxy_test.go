@@ -95,7 +95,7 @@ func TestOutboundFilesAreEmbeddedAndRedacted(t *testing.T) {
 
 func TestOutboundProblems(t *testing.T) {
 	for key, want := range map[string]string{
-		"proxy: {https: 'me:s3cret@proxy:3128'}":                            "spec.proxy.https: must be an http or https URL",
+		"proxy: {https: 'me:s3cret@proxy'}":                                 "spec.proxy.https: must be an http or https URL",
 		"proxy: {https: 'http://me:a/b@s3cret@proxy'}":                      "percent-encode",
 		"proxy: {https: 'socks5://proxy'}":                                  "must be an http or https URL",
 		"proxy: {https: 'http://proxy/wpad.dat'}":                           "no path",
@@ -116,9 +116,9 @@ func TestOutboundProblems(t *testing.T) {
 		"trust: {cas: [bad.pem]}":                                           "certificate 1 is invalid",
 		"trust: {cas: [ca.der]}":                                            "-inform der",
 		"trust: {cas: [huge.pem]}":                                          "exceeds the limit",
-		"registries: [{name: '*'}]":                                         "_default for all registries",
+		"registries: [{name: '**'}]":                                        "_default for all registries",
 		"registries: [{name: ..}]":                                          "must be a host",
-		"registries: [{name: 'https://r.example.net'}]":                     "must be a host",
+		"registries: [{name: 'https://r.example.net/a'}]":                   "must be a host",
 		"registries: [{name: r.example.net/team}]":                          "must be a host",
 		"registries: [{name: index.docker.io}]":                             "use docker.io",
 		"registries: [{name: r}, {name: r}]":                                "already used by element 0",

@@ -58,30 +58,37 @@ The tables below show each value in its canonical form. muster also accepts the 
 
 | value | also accepted |
 |---|---|
-| allowed values, DNS labels and names, IDs, digests, days, time zones, URL schemes | any letter case: ˋNoCloudˋ, ˋnoscheduleˋ, ˋAPI.example.net.ˋ, ˋeurope/berlinˋ |
+| allowed values, DNS labels and names, IDs, digests, days, time zones, ˋskipPhasesˋ, audit ˋverbsˋ, ˋkubeProxy.modeˋ | any letter case: ˋNoCloudˋ, ˋnoscheduleˋ, ˋAPI.example.net.ˋ, ˋeurope/berlinˋ |
 | number, true or false | quotes; ˋyesˋ, ˋnoˋ, ˋonˋ, ˋoffˋ; ˋAS65000ˋ for an AS number |
-| duration | days and weeks: ˋ1dˋ, ˋ1w 2dˋ, ˋ90 minutesˋ; also for ˋaudit.maxAgeˋ |
+| duration | days and weeks: ˋ1dˋ, ˋ1w 2dˋ, ˋ90 minutesˋ, ˋ1h, 30mˋ, ˋPT10Mˋ, ˋdailyˋ; also for ˋaudit.maxAgeˋ |
 | size | ˋ1Giˋ or ˋ100MBˋ for ˋaudit.maxSizeˋ, and for flags that end in ˋ-bytesˋ |
 | version | ˋ1.36.3ˋ |
-| architecture | ˋx86_64ˋ, ˋaarch64ˋ |
-| digest | with or without ˋsha256:ˋ |
+| architecture | ˋx86_64ˋ, ˋaarch64ˋ, ˋlinux/amd64ˋ |
+| role | ˋmasterˋ |
+| ˋnodePrefixLengthˋ | ˋ/23ˋ, ˋ255.255.254.0ˋ |
+| ˋcertSANsˋ | ˋDNS:api.example.netˋ, ˋIP:10.0.0.5ˋ |
+| registry name, ˋimageRepositoryˋ | a leading ˋhttps://ˋ; the name ˋ"*"ˋ for ˋ_defaultˋ |
+| S3 | bucket ˋs3://backups/ˋ, prefix ˋ/a/b/ˋ, region ˋEU-Central-1ˋ, addressing ˋpath-styleˋ or ˋvirtual-hostedˋ |
+| digest | with or without ˋsha256:ˋ; a line from ˋsha256sumˋ |
 | MAC address | ˋ52-54-00-AB-CD-EFˋ, ˋ5254.00ab.cdefˋ, ˋ5254-00ab-cdefˋ, ˋ525400abcdefˋ |
 | CIDR | a netmask: ˋ10.0.0.5/255.255.255.0ˋ, ˋ10.0.0.5 255.255.255.0ˋ |
 | Elastic IP, pool, firewall source | an address without ˋ/32ˋ or ˋ/128ˋ; in pools and the firewall, not one that ends in ˋ.0ˋ or ˋ::ˋ |
 | pool, firewall source, ˋnoProxyˋ, discovery, ˋpeerIPsˋ | a range: ˋ10.0.0.10-10.0.0.20ˋ, ˋ10.0.0.10-20ˋ |
-| list | its only element; commas between addresses, CIDRs, days, taints, ˋcertSANsˋ or ˋnoProxyˋ entries |
+| list | its only element; commas between addresses, CIDRs, days, taints, ˋcertSANsˋ, ˋnoProxyˋ, ˋskipPhasesˋ, ˋignorePreflightErrorsˋ or ˋverbsˋ entries; spaces or semicolons between addresses, CIDRs, ˋcertSANsˋ or labels |
 | ˋstatic[].addressesˋ, ˋelasticIPsˋ | the address instead of a mapping |
 | ˋendpointˋ | ˋhttps://HOST:PORTˋ, or ˋHOSTˋ for port 6443 |
-| proxy URL | ˋHOST:PORTˋ |
-| ˋextraArgsˋ | ˋ--flag=valueˋ, ˋflag=valueˋ, ˋ--flagˋ for true, ˋ{flag: value}ˋ |
-| ˋlabelsˋ, ˋfeatureGatesˋ | ˋa=b,c=dˋ, ˋ[a=b, c=d]ˋ |
+| proxy URL | ˋHOST:PORTˋ, ˋUSER:PASSWORD@HOST:PORTˋ |
+| ˋextraArgsˋ | ˋ--flag=valueˋ, ˋflag=valueˋ, ˋ--flagˋ for true, ˋ{flag: value}ˋ, ˋ[--flag, value]ˋ, several flags in one string; ˋ{flag: [a, b]}ˋ for ˋa,bˋ, or to repeat a flag that takes no commas, such as ˋtls-sni-cert-keyˋ |
+| ˋlabelsˋ, ˋfeatureGatesˋ | ˋa=b,c=dˋ, ˋ[a=b, c=d]ˋ, ˋ--feature-gates=A=trueˋ, ˋ[node-role.kubernetes.io/gpu]ˋ |
 | ˋtaintsˋ | ˋkey=value:NoScheduleˋ, ˋkey:NoScheduleˋ, ˋ{key1: "value:NoSchedule"}ˋ |
-| firewall ˋportˋ | ˋ30000-30100ˋ |
-| ˋwindowˋ | ˋSat 02:00-04:00ˋ, ˋMon-Fri 10pm-2am Europe/Berlinˋ |
-| days; time of day | ˋMondayˋ, ˋmoˋ, ˋMon-Friˋ, ˋweekdaysˋ, ˋweekendsˋ, ˋdailyˋ; ˋ2:00ˋ, ˋ2amˋ, ˋ24:00ˋ as the end |
+| firewall ˋportˋ | ˋ30000-30100ˋ, ˋ30000:30100ˋ |
+| ˋwindowˋ | ˋSat 02:00-04:00ˋ, ˋMon-Fri 10pm-2am Europe/Berlinˋ, ˋSat 22:00-Sun 02:00ˋ, ˋevery day 0200-0400 (UTC)ˋ; several separated by ˋ;ˋ |
+| days; time of day | ˋMondayˋ, ˋmoˋ, ˋMon-Friˋ, ˋweekdaysˋ, ˋweekendsˋ, ˋdailyˋ; ˋ2:00ˋ, ˋ2amˋ, ˋmidnightˋ, ˋ24:00ˋ as the end |
 
 Keys, labels, tags, paths and passwords are case-sensitive. Server hostnames, their patterns, and MAC addresses in the first two forms are
-rendered as you wrote them, and compared without regard to case. A range in a list of IP addresses can have up to %d addresses, and all ranges
+rendered as you wrote them, and compared without regard to case. The same applies to the scheme of proxy, registry mirror and S3 URLs.
+Under ˋkubeletˋ and ˋkubeProxyˋ, quoted values stay strings, except for common kubelet numbers and booleans such as ˋmaxPodsˋ and ˋfailSwapOnˋ.
+A range in a list of IP addresses can have up to %d addresses, and all ranges
 together can add up to %d list elements.
 `
 

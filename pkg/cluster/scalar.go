@@ -136,7 +136,7 @@ func (d *decoder) number(n *yaml.Node, path string, tag reflect.StructTag, v ref
 		d.refuse(n, path, numberHint(n.Value, tag, high), "%s is out of range: must be between %.0f and %.0f", n.Value, low, high)
 		return
 	} else if err != nil {
-		d.refuse(n, path, numberHint(n.Value, tag, high), "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
+		d.refuse(n, path, or(roundedHint(path, n.Value), numberHint(n.Value, tag, high)), "%s must be an integer between %.0f and %.0f", quoted(n), low, high)
 		return
 	}
 	if octal, err := strconv.ParseInt(n.Value, 8, 64); err == nil && n.Tag != "!!str" && octal != i && strings.HasPrefix(n.Value, "0") {

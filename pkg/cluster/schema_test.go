@@ -137,11 +137,14 @@ const (
 	ipPattern       = `[0-9a-fA-F]*[:.][0-9a-fA-F:.]+`
 	maskPattern     = `( */ *[0-9]{1,3}|[ /]+` + ipPattern + `)`
 	rangePattern    = ` *[-–] *[0-9a-fA-F:.]+`
-	quantityPattern = `[0-9.]+ *[A-Za-zµμ]+ *`
+	quantityPattern = `[0-9.]+ *[A-Za-zµμ]+[, ]*`
+	pairsPattern    = `[\s\S]+=[\s\S]*|node-role\.kubernetes\.io/.+`
 )
 
+var durationPattern = "([Pp][Tt]?)?(" + quantityPattern + ")+|" + caseless("hourly", "daily", "weekly")
+
 func matching(pattern string) map[string]any {
-	return map[string]any{"type": "string", "pattern": "^(" + pattern + ")$"}
+	return map[string]any{"type": "string", "pattern": `^\s*(` + pattern + `)\s*$`}
 }
 
 func anyOf(schemas ...any) map[string]any { return map[string]any{"anyOf": schemas} }
@@ -182,7 +185,7 @@ func enumeration(allowed []string) map[string]any {
 
 // withSpellings adds the other spellings of a field to p, the schema of its canonical form.
 func withSpellings(owner reflect.Type, f reflect.StructField, p map[string]any) map[string]any {
-	commas := func(pattern string) map[string]any { return matching(pattern + "( *, *" + pattern + ")*,?") }
+	commas := func(pattern string) map[string]any { return matching(pattern + `([\s,;]+` + pattern + ")*[,;]?") }
 	completing := func(values []string) map[string]any { return anyOf(map[string]any{"enum": values}, p["items"]) }
 	mappingOf := func(value any, except ...string) map[string]any {
 		return map[string]any{"type": "object", "additionalProperties": value, "propertyNames": map[string]any{"not": map[string]any{"enum": except}}}
@@ -192,13 +195,15 @@ func withSpellings(owner reflect.Type, f reflect.StructField, p map[string]any) 
 	case "StaticNeighbor.CustomerAS", "StaticNeighbor.PeerAS":
 		whole = []any{matching(`[Aa][Ss] *[0-9]+`)}
 	case "Audit.MaxAge", "Audit.MaxSize":
-		whole = []any{matching("(" + quantityPattern + ")+")}
+		whole = []any{matching(durationPattern)}
 	case "Opening.Port":
-		whole = []any{matching(`[0-9]+ *- *[0-9]+`)}
+		whole = []any{matching(`[0-9]+ *[-–:] *[0-9]+`)}
+	case "NodePrefixLength.IPv4", "NodePrefixLength.IPv6":
+		whole = []any{matching(`/[0-9]+|/?255[0-9.]+`)}
 	case "ElasticIP.Address":
 		whole = []any{matching(ipPattern)}
 	case "Kubernetes.FeatureGates", "NodeRule.Labels":
-		whole = []any{matching(`.+=.*`), listOf(matching(`.+=.*`))}
+		whole = []any{matching(pairsPattern), listOf(matching(pairsPattern))}
 	case "Kubernetes.PodSubnets", "Kubernetes.ServiceSubnets":
 		p["items"] = commas(ipPattern + "(" + maskPattern + "|" + rangePattern + ")")
 	case "StaticServer.Addresses":
@@ -208,9 +213,9 @@ func withSpellings(owner reflect.Type, f reflect.StructField, p map[string]any) 
 	case "NodeRule.Taints":
 		p["items"], whole = anyOf(p["items"], matching(`.+:.+`)), []any{mappingOf(matching(`.+`), "key", "value", "effect")}
 	case "Component.ExtraArgs", "EtcdOptions.ExtraArgs":
-		p["items"] = anyOf(p["items"], matching(`--.+|.+=.*`), mappingOf(map[string]any{"type": []string{"string", "number", "boolean", "array"}}, "name", "value"))
+		p["items"] = anyOf(p["items"], map[string]any{"type": []string{"string", "number", "boolean"}}, mappingOf(map[string]any{"type": []string{"string", "number", "boolean", "array"}}, "name", "value"))
 	case "Upkeep.Window":
-		p["items"] = anyOf(p["items"], matching(`.*[0-9].*(-|–|[Tt][Oo]) *[0-9].*`))
+		p["items"] = anyOf(p["items"], matching(`.+(-|–|[Tt][Oo]).+`))
 	case "Window.Days":
 		p["items"] = completing(weekdays)
 	case "Artifacts.Architectures":
@@ -241,7 +246,7 @@ func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
 	case addrType:
 		return matching(ipPattern + "(/32|/128)?")
 	case durationType:
-		return matching("(" + quantityPattern + ")+")
+		return matching(durationPattern)
 	case endpointType:
 		return anyOf(matching(`\S+`), g.ref(t, v))
 	}
@@ -259,7 +264,7 @@ func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
 	case reflect.String:
 		return map[string]any{"type": []string{"string", "number"}, "minLength": 1} // see isText
 	case reflect.Bool:
-		return map[string]any{"type": []string{"boolean", "string"}, "pattern": "^(" + caseless("true", "false", "yes", "no", "on", "off") + ")$"}
+		return map[string]any{"type": []string{"boolean", "string"}, "pattern": "^ *(" + caseless("true", "false", "yes", "no", "on", "off") + ") *$"}
 	}
 	most := float64(math.MaxInt32)
 	switch t.Kind() {
@@ -270,7 +275,7 @@ func (g schemaMaker) of(t reflect.Type, v reflect.Value) map[string]any {
 	case reflect.Int64:
 		most = 1 << 53
 	}
-	return map[string]any{"type": []string{"integer", "string"}, "pattern": "^[0-9]+$", "minimum": 0, "maximum": most}
+	return map[string]any{"type": []string{"integer", "string"}, "pattern": "^ *[0-9]+ *$", "minimum": 0, "maximum": most}
 }
 
 func (g schemaMaker) ref(t reflect.Type, v reflect.Value) map[string]any {

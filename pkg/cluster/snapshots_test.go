@@ -26,7 +26,7 @@ func TestS3IsChecked(t *testing.T) {
 		key + `endpoint: "https://s3.example.net/abc/"`:                  "warning .endpoint",
 		key + `endpoint: "https://[fd00::1]:9000", addressing: virtual`:  "error .addressing",
 		key + at + "addressing: dns":                                     "error .addressing",
-		key + at + "prefix: /a":                                          "error .prefix",
+		key + at + "prefix: a//b":                                        "error .prefix",
 		key + at + "prefix: a/../b":                                      "error .prefix",
 		key + at + "ca: /etc/ssl/SESAME.pem":                             "error .ca",
 		key + at + "accessKeyID: a, secretAccessKey: SESAME":             "error .secretName",

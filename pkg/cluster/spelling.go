@@ -12,8 +12,8 @@ import (
 
 // A spelling rewrites the other accepted forms of a value to the canonical one before the value
 // is decoded, so validation and rendering see only that. It leaves anything that it does not
-// understand unchanged, to be reported as the user wrote it. It also leaves values that an
-// earlier release accepted, such as a host name in upper case, so that they render as before.
+// understand unchanged, to be reported as the user wrote it. It also leaves values that
+// worked in an earlier release, such as a host name in upper case, so that they render as before.
 type spelling struct {
 	// whole rewrites the value of the key.
 	whole func(*yaml.Node) *yaml.Node
@@ -23,6 +23,10 @@ type spelling struct {
 	split func(string) []string
 	// word rewrites a scalar: the value of the key, or each element after split.
 	word func(string) string
+	// merge rewrites the first elements of a list to one, and returns how many it used.
+	merge func([]*yaml.Node) (*yaml.Node, int)
+	// unlessStored marks rewrites of values that an earlier release accepted. Stored files keep them.
+	unlessStored bool
 }
 
 // spellings are indexed by the Go names of type and field. Enumerations, addresses and prefixes
@@ -55,21 +59,21 @@ var spellings = map[string]spelling{
 	"SSH.AuthorizedKeys":          {whole: spellLines},
 	"Proxy.HTTP":                  {word: spellProxy},
 	"Proxy.HTTPS":                 {word: spellProxy},
-	"Proxy.NoProxy":               {split: splitRanges, word: spellPrefix},
+	"Proxy.NoProxy":               {split: splitRanges, word: spellPrefix, unlessStored: true},
 	"Trust.CAs":                   {split: func(text string) []string { return []string{text} }}, // PEM has spaces
 	"Kubernetes.Version":          {word: spellVersion},
 	"Kubernetes.Endpoint":         {whole: spellEndpoint},
-	"Kubernetes.PodSubnets":       {split: splitCommas, word: spellNetwork},
-	"Kubernetes.ServiceSubnets":   {split: splitCommas, word: spellNetwork},
+	"Kubernetes.PodSubnets":       {split: splitAddressList, word: spellNetwork},
+	"Kubernetes.ServiceSubnets":   {split: splitAddressList, word: spellNetwork},
 	"Kubernetes.DNSDomain":        {word: spellDomain},
-	"Kubernetes.CertSANs":         {split: splitCommas, word: spellDomain},
+	"Kubernetes.CertSANs":         {split: splitSANs, word: spellDomain},
 	"Kubernetes.ImageRepository":  {word: spellImage},
 	"Kubernetes.FeatureGates":     {whole: spellPairs},
 	"CloudController.Addon":       {word: spellName},
 	"NodeRule.Labels":             {whole: spellPairs},
 	"NodeRule.Taints":             {whole: spellTaints, element: spellTaint},
-	"Component.ExtraArgs":         {whole: spellArgs, element: spellArg},
-	"EtcdOptions.ExtraArgs":       {whole: spellArgs, element: spellArg},
+	"Component.ExtraArgs":         {whole: spellArgs, merge: mergeArg, element: spellArg},
+	"EtcdOptions.ExtraArgs":       {whole: spellArgs, merge: mergeArg, element: spellArg},
 	"ExtraArg.Name":               {word: spellFlag},
 	"ExtraVolume.Name":            {word: spellName},
 	"Audit.Policy":                {whole: withoutMetadata},
@@ -95,6 +99,20 @@ var spellings = map[string]spelling{
 	"Window.To":                   {word: spellEndTime},
 	"Window.Zone":                 {word: spellZone},
 	"Snapshots.Recipients":        {word: spellRecipient},
+	"Registry.Name":               {word: spellRegistry},
+	"S3.Bucket":                   {word: spellBucket},
+	"S3.Prefix":                   {word: spellKeyPrefix, unlessStored: true},
+	"S3.Region":                   {word: spellRegion, unlessStored: true},
+	"OIDC.Issuer":                 {word: spellURL, unlessStored: true},
+	"AuditRule.Verbs":             {split: splitCommas, word: strings.ToLower, unlessStored: true},
+	"Upkeep.MaxUnavailable":       {word: spellPercentage, unlessStored: true},
+	"NodePrefixLength.IPv4":       {word: spellPrefixLength},
+	"NodePrefixLength.IPv6":       {word: spellPrefixLength},
+
+	"Kubernetes.Kubelet":               {whole: spellKubelet, unlessStored: true},
+	"Kubernetes.KubeProxy":             {whole: spellKubeProxy, unlessStored: true},
+	"Kubernetes.SkipPhases":            {split: splitCommas, word: strings.ToLower, unlessStored: true},
+	"Kubernetes.IgnorePreflightErrors": {split: splitCommas, unlessStored: true},
 }
 
 func spellingOf(owner reflect.Type, f reflect.StructField) spelling {
@@ -125,8 +143,15 @@ const maxExpanded = 10_000
 // the text that they came from.
 func (d *decoder) canonical(n *yaml.Node, path string, owner reflect.Type, f reflect.StructField) *yaml.Node {
 	s := spellingOf(owner, f)
-	if !isRewritable(n) || d.stored && path == "spec.proxy.noProxy" { // earlier releases took a range for a host name
+	if !isRewritable(n) || d.stored && s.unlessStored {
 		return n
+	}
+	if s.split != nil && d.expanded > maxExpanded { // already reported
+		d.broken[path] = true
+		return sequenceAt(n)
+	}
+	if s.word != nil || f.Type == endpointType || f.Type.Kind() >= reflect.Bool && f.Type.Kind() <= reflect.Uint64 {
+		n = respelt(n, strings.TrimSpace)
 	}
 	if s.whole != nil {
 		n = s.whole(n)
@@ -141,7 +166,13 @@ func (d *decoder) canonical(n *yaml.Node, path string, owner reflect.Type, f ref
 		return n
 	}
 	list := sequenceAt(n)
-	for i, item := range n.Content {
+	for i, used := 0, 1; i < len(n.Content); i += used {
+		item := n.Content[i]
+		if s.merge != nil {
+			item, used = s.merge(n.Content[i:])
+		} else if s.word != nil {
+			item = respelt(item, strings.TrimSpace)
+		}
 		items := s.elements(item)
 		if d.expanded += len(items) - 1; d.expanded > maxExpanded && len(items) > 1 {
 			d.refuse(item, path, "use CIDRs instead of ranges", "the ranges and lists in this file expand to more than %d elements", maxExpanded)
@@ -165,7 +196,8 @@ func (s spelling) isElement(n *yaml.Node, element reflect.Type) bool {
 	case !isWord(n) || strings.IndexAny(n.Value, typographicDashes) == 0:
 		return false
 	case containsOthers(element):
-		return s.elements(n)[0] != n
+		_, message := ambiguity(n, element)
+		return message != "" || s.elements(n)[0] != n
 	}
 	// A space or comma may separate elements, and a hyphen may be a list marker without its space.
 	return s.split != nil || !strings.ContainsAny(n.Value, " \t\n,;") && n.Value[0] != '-'

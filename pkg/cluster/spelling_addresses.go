@@ -57,10 +57,28 @@ func spellHostOrPrefix(text string) string {
 	return spellSingleIP(text)
 }
 
-// expandRanges splits text at commas, and replaces each range that expand returns anything for.
+// splitAddressList splits at spaces only between addresses, so not before a netmask or a wildcard
+// mask, even a mistyped one.
+func splitAddressList(text string) []string {
+	return splitList(text, func(word string) bool {
+		first, _, _ := strings.Cut(strings.ReplaceAll(word, "-", "/"), "/")
+		a, err := netip.ParseAddr(first)
+		return err == nil && !strings.HasSuffix(word, "-") && (word != first || a.AsSlice()[0] != 0 && a.AsSlice()[0] != 255)
+	})
+}
+
+// spellPrefixLength takes /23 and 255.255.254.0 for 23.
+func spellPrefixLength(text string) string {
+	if p, err := input.Prefix("0.0.0.0/" + strings.TrimPrefix(text, "/")); err == nil && !isNumber(text) {
+		return strconv.Itoa(p.Bits())
+	}
+	return ifValid(text, strings.TrimPrefix(text, "/"), isNumber)
+}
+
+// expandRanges splits a list, and replaces each range that expand returns anything for.
 func expandRanges(text string, expand func([]netip.Prefix) []string) []string {
 	var parts []string
-	for _, part := range splitCommas(text) {
+	for _, part := range splitAddressList(text) {
 		prefixes, _ := input.Range(part)
 		if expanded := expand(prefixes); len(expanded) > 0 {
 			parts = append(parts, expanded...)
@@ -141,14 +159,14 @@ func spellElasticIP(n *yaml.Node) []*yaml.Node {
 	return []*yaml.Node{mappingAt(n, "address", n.Value, "on", OnControlPlanes)}
 }
 
-// spellOpening takes port: FIRST-LAST for port and through.
+// spellOpening takes port: FIRST-LAST or FIRST:LAST for port and through.
 func spellOpening(n *yaml.Node) []*yaml.Node {
 	i := valueIndex(n, "port")
 	if i < 0 || !isWord(n.Content[i]) || valueIndex(n, "through") >= 0 {
 		return nil
 	}
 	ports := n.Content[i]
-	first, last, _ := strings.Cut(strings.ReplaceAll(ports.Value, " ", ""), "-")
+	first, last, _ := strings.Cut(strings.NewReplacer(" ", "", ":", "-", "–", "-").Replace(ports.Value), "-")
 	if !isNumber(first) || !isNumber(last) {
 		return nil
 	}
@@ -158,7 +176,9 @@ func spellOpening(n *yaml.Node) []*yaml.Node {
 }
 
 func spellEndpoint(n *yaml.Node) *yaml.Node {
-	word := func(text string) string { return endpointAddress(text, valueIndex(n, "external") >= 0) }
+	word := func(text string) string {
+		return endpointAddress(strings.TrimSpace(text), valueIndex(n, "external") >= 0)
+	}
 	if i := valueIndex(n, "address"); i >= 0 {
 		return withValue(n, i, respelt(n.Content[i], word))
 	}
@@ -167,7 +187,7 @@ func spellEndpoint(n *yaml.Node) *yaml.Node {
 
 // endpointAddress takes an https URL, and a host without a port, for HOST:PORT.
 func endpointAddress(text string, external bool) string {
-	address := text
+	address := spellAddress(text)
 	scheme, rest, isURL := strings.Cut(text, "://")
 	if isURL && strings.EqualFold(scheme, "https") {
 		address = strings.TrimSuffix(rest, "/")
@@ -175,7 +195,7 @@ func endpointAddress(text string, external bool) string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		// A load balancer's URL may mean 443, and in fd00::1:6443 the last group may be the port.
-		if isURL && external || strings.HasSuffix(address, ":6443") || strings.HasSuffix(address, ":443") {
+		if isURL && external || mayEndInPort(address) {
 			return text
 		}
 		host, port = strings.TrimSuffix(strings.TrimPrefix(address, "["), "]"), strconv.Itoa(apiPort)
@@ -189,6 +209,13 @@ func endpointAddress(text string, external bool) string {
 		return text
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// mayEndInPort reports whether an IPv6 address without brackets is also an address and a port.
+func mayEndInPort(address string) bool {
+	i := strings.LastIndex(address, ":")
+	_, err := netip.ParseAddr(address[:max(i, 0)])
+	return i > 0 && isNumber(address[i+1:]) && (err == nil || address[i+1:] == "6443" || address[i+1:] == "443")
 }
 
 // isOnLink reports whether the gateway is outside a /32 or /128, so that the server reaches it

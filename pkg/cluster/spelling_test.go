@@ -6,6 +6,7 @@ import (
 	"go/build"
 	"net/netip"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -195,7 +196,14 @@ func TestAmbiguousSpellingsAreRefused(t *testing.T) {
 		{"[Rack=7]", "a b", "tags", `use ["a", "b"]`},
 		{`{Rack: "7", gpu: ""}`, "[gpu]", "labels", `use {gpu: "true"}`},
 		{"{key: b, effect: NoExecute}", "b=c", "taints[1]", "use b=c:NoSchedule"},
-		{"{name: v, value: 4}", "--v=4 --a=b", "extraArgs[0]", "use --v=4"},
+		{"{key: b, effect: NoExecute}", "b:NoSchedule-", "taints[1]", "remove it"},
+		{`{from: "22:30", to: "04:00"}`, "Sat 2:00-5:00pm", "window[1]", `use "Sat 2:00pm-5:00pm"`},
+		{`{from: "22:30", to: "04:00"}`, "Sat 10pm-2", "window[1]", `use "Sat 10pm-2am"`},
+		{`{from: "22:30", to: "04:00"}`, "Sat 02:00-Sun 04:00", "window[1]", "use"},
+		{"[88.99.0.0/16]", "88.99.0.1 255.0.255.0", "trusted[0]", ""},
+		{"after: 24h", "after: 600", "after", "use 600s"},
+		{"maxAge: 28", "maxAge: 36h", "maxAge", "use 2;"},
+		{"maxSize: 1024", "maxSize: 500k", "maxSize", "use 1;"},
 		{`{from: "22:30", to: "04:00"}`, "Sat", "window[1]", `use "Sat 02:00-05:00"`},
 		{`{from: "22:30", to: "04:00"}`, "Sat 2-04:00", "window[1].from", `use "02:00"`},
 		{"[fri, sat, sun, mon]", "[fri-sun, t]", "days[1]", "allowed: mon"},
@@ -213,11 +221,88 @@ func TestAmbiguousSpellingsAreRefused(t *testing.T) {
 	}
 }
 
+func TestEquivalentEdits(t *testing.T) {
+	const (
+		args   = "K.apiServer.extraArgs: "
+		window = "upkeep.window: "
+		s3     = "upkeep.snapshots: {recipients: [RECIPIENT], s3: {endpoint: 'https://s3.corp.net', secretName: a, "
+	)
+	schema := compiled(t)
+	for _, row := range []struct{ key, written, canonical string }{
+		{args, `['--a="b","c"']`, `[{name: a, value: "b,c"}]`},
+		{args, `['--a={"b":"c"}']`, `[{name: a, value: '{"b":"c"}'}]`},
+		{args, "{a: [B, C], oidc-required-claim: [b=1, c=2]}", `[{name: a, value: "B,C"}, oidc-required-claim=b=1, oidc-required-claim=c=2]`},
+		{args, "[--a=B,E, --b=C=true,D=true, c=d]", `[{name: a, value: "B,E"}, {name: b, value: "C=true,D=true"}, {name: c, value: d}]`},
+		{args, `[--v, 4, --a, false, "b: c"]`, "[v=4, a=false, b=c]"},
+		{args, `"--v=4 --a 'b --c' \\\n--d\n"`, "[v=4, {name: a, value: b --c}, d=true]"},
+		{window, "Sat 22:00-Sun 02:00 (Europe/Berlin); every day 0200-0400", "[Sat 22:00-02:00 Europe/Berlin, daily 02:00-04:00]"},
+		{window, "{from: noon, to: midnight}", "12:00-00:00"},
+		{window, "22:00-2am", "22:00-02:00"},
+		{s3, "bucket: 's3://backups/', prefix: /a/b/, addressing: path-style, region: EU-West-1}}", "bucket: backups, prefix: a/b, addressing: path, region: eu-west-1}}"},
+		{"K.kubelet: ", `{maxPods: "100", failSwapOn: "False"}`, "{maxPods: 100, failSwapOn: false}"},
+		{"K.kubeProxy: ", "{mode: IPVS}", "{mode: ipvs}"},
+		{"K.nodePrefixLength.ipv4: ", "/23", "23"},
+		{"K.nodePrefixLength.ipv4: ", "255.255.254.0", "23"},
+		{"K.version: ", `"1.36.3 "`, "v1.36.3"},
+		{"K.certSANs: ", "DNS:a.corp.net IP:10.0.0.1; b.corp.net", "[a.corp.net, 10.0.0.1, b.corp.net]"},
+		{"K.skipPhases: ", "Addon/CoreDNS,addon/kube-proxy", "[addon/coredns, addon/kube-proxy]"},
+		{"K.ignorePreflightErrors: ", "NumCPU,Mem", "[NumCPU, Mem]"},
+		{"K.audit.policy.rules: ", "[{level: None, verbs: 'GET,list'}]", "[{level: None, verbs: [get, list]}]"},
+		{"K.oidc: ", "{clientID: a, issuer: 'HTTPS://a.corp.net'}", "{clientID: a, issuer: 'https://a.corp.net'}"},
+		{"K.featureGates: ", "--feature-gates=ContainerCheckpoint=true", "{ContainerCheckpoint: true}"},
+		{"K.imageRepository: ", "https://mirror.corp.net/k8s", "mirror.corp.net/k8s"},
+		{"K.nodes: ", "{match: {role: master}, labels: [node-role.kubernetes.io/gpu, a=b c=d]}", "{match: {role: control-plane}, labels: {node-role.kubernetes.io/gpu: '', a: b, c: d}}"},
+		{"N.firewall.allow: ", "{port: '30000:30100', from: 88.1.0.1 88.2.0.0/16;88.3.0.1}", "{port: 30000-30100, from: [88.1.0.1, 88.2.0.0/16, 88.3.0.1]}"},
+		{"proxy.https: ", "u:p@proxy.corp.net:3128", "http://u:p@proxy.corp.net:3128"},
+		{"registries: ", "[{name: 'https://Harbor.corp.net/', plainHTTP: true}, {name: '*', mirrors: 'https://a.net'}]", "[{name: harbor.corp.net, plainHTTP: true}, {name: _default, mirrors: 'https://a.net'}]"},
+		{"artifacts.architectures: ", "linux/amd64", "amd64"},
+		{"addons: {name: a, url: 'https://a.net/a.yaml', sha256: ", "SUM  a.yaml}", "SUM}"},
+		{"upkeep.maxUnavailable: ", "10 %", "10%"},
+		{"upkeep.snapshots.every: ", "PT10M", "10m"},
+	} {
+		t.Run(row.written, func(t *testing.T) {
+			file := edited(t, row.key+row.written)
+			got, _ := outcome(t, file)
+			want, _ := outcome(t, edited(t, row.key+row.canonical))
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("(-canonical +written):\n%s", diff)
+			}
+			if err := schema.Validate(asJSON(t, file)); err != nil {
+				t.Errorf("the schema refuses it: %v", err)
+			}
+		})
+	}
+}
+
+func TestFlagThatYAMLSplitsAtAComma(t *testing.T) {
+	c := mustParse(t, strings.Replace(good, "  kubernetes:\n", "  kubernetes:\n    apiServer: {extraArgs: [--a=b,c, --d=e=1,f=2, g=h]}\n", 1))
+	if diff := cmp.Diff([]ExtraArg{{"a", "b,c"}, {"d", "e=1,f=2"}, {"g", "h"}}, c.Spec.Kubernetes.APIServer.ExtraArgs); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func TestStoredFilesKeepAcceptedValues(t *testing.T) {
+	c, problems := ParseSpec("c.yaml", []byte(edited(t, `K.kubelet: {maxPods: "100"}`)), Beside{})
+	if got := c.Spec.Kubernetes.Kubelet["maxPods"]; got != "100" {
+		t.Errorf("got %#v, %v", got, problems)
+	}
+}
+
+func TestExpansionStopsAtTheLimit(t *testing.T) {
+	pools := strings.Repeat("{name: a, addresses: 'fd00::1-fdff:ffff:ffff:ffff:ffff:ffff:ffff:fffe'}, ", 100)
+	_, problems := Parse("c.yaml", []byte(edited(t, "N.loadBalancer.pools: ["+pools+"]")))
+	d := newDecoder("c.yaml", nil)
+	d.value(d.document([]byte(edited(t, "N.loadBalancer.pools: ["+pools+"]")), Kind), "", "", reflect.ValueOf(&Cluster{}).Elem())
+	if Err(problems) == nil || d.expanded > maxExpanded+254 {
+		t.Errorf("expanded to %d elements, with %d problems", d.expanded, len(problems))
+	}
+}
+
 func TestEndpointSpellings(t *testing.T) {
 	for text, want := range map[string]string{
 		"API.Corp.net.": "api.corp.net:6443", "https://API.corp.net:443/": "api.corp.net:443",
 		"fd00::1": "[fd00::1]:6443", "[fd00::1]": "[fd00::1]:6443", "https://[fd00::1]:6443": "[fd00::1]:6443",
-		"[FD00::1]:6443": "", "[10.0.0.1]:6443": "", "fd00::1:6443": "", "https://api.corp.net": "", "http://api.corp.net:6443": "",
+		"[FD00::1]:6443": "", "[10.0.0.1]:6443": "", "fd00::1:6443": "", "fd00::1:8443": "", "10.30.0.1/32": "10.30.0.1:6443", "https://api.corp.net": "", "http://api.corp.net:6443": "",
 		"https://api.corp.net:6443/api": "", "10.0.1": "", "6443": "",
 	} {
 		if got := endpointAddress(text, true); got != or(want, text) {

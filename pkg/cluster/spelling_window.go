@@ -9,24 +9,81 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-const clockTime = `\d{1,2}(?::\d\d){0,2}(?: ?[ap]m\b)?`
+const clockTime = `\d{4}|\d{1,2}(?::\d\d){0,2}(?: ?[ap]m\b)?|midnight|noon`
 
-var windowLine = regexp.MustCompile(`(?i)^(\D*?)[ ,]*(` + clockTime + `) *(?:-|–|to) *(` + clockTime + `)(?: +(\S+))?$`)
+// windowLine has the groups days, start time, end day, end time and zone.
+var windowLine = regexp.MustCompile(`(?i)^\s*(\D*?)[ ,]*(` + clockTime + `) *(?:-|–|to) *(?:([a-z]+) +)??(` + clockTime + `)(?: +\(?([^\s()]+)\)?)?\s*$`)
 
-// spellWindow takes "[DAYS] FROM-TO [ZONE]" for a window.
+// spellWindow takes "[DAYS] FROM-TO [ZONE]" for a window, and several separated by semicolons.
 func spellWindow(n *yaml.Node) []*yaml.Node {
-	m := windowLine.FindStringSubmatch(strings.TrimSpace(n.Value))
-	if !isWord(n) || m == nil {
+	if !isWord(n) || withBothMeridiems(n.Value) != n.Value {
 		return nil
 	}
-	pairs := []string{"from", twoDigitHour(m[2]), "to", twoDigitHour(m[3])}
-	if m[1] != "" {
-		pairs = append(pairs, "days", m[1])
+	var windows []*yaml.Node
+	for text := range strings.SplitSeq(strings.TrimRight(n.Value, "; \n"), ";") {
+		m := windowLine.FindStringSubmatch(text)
+		if m == nil {
+			return nil
+		}
+		from, to := twoDigitHour(spellTime(withColon(m[2]))), twoDigitHour(spellEndTime(withColon(m[4])))
+		if m[3] != "" && !endsOn(m[1], m[3], to <= from) {
+			return nil
+		}
+		pairs := []string{"from", from, "to", to}
+		if m[1] != "" {
+			pairs = append(pairs, "days", m[1])
+		}
+		if m[5] != "" {
+			pairs = append(pairs, "zone", m[5])
+		}
+		windows = append(windows, mappingAt(n, pairs...))
 	}
-	if m[4] != "" {
-		pairs = append(pairs, "zone", m[4])
+	return windows
+}
+
+// endsOn reports whether a window that starts on one day ends on the other. None exceeds 24 hours.
+func endsOn(startDay, endDay string, overnight bool) bool {
+	start, end := weekdayOf(strings.ToLower(startDay)), weekdayOf(strings.ToLower(endDay))
+	if overnight {
+		return start >= 0 && end == (start+1)%7
 	}
-	return []*yaml.Node{mappingAt(n, pairs...)}
+	return start >= 0 && end == start
+}
+
+// withBothMeridiems completes windows in which only one time has am or pm, and the other could
+// have either. It chooses the shorter window.
+func withBothMeridiems(text string) string {
+	windows := strings.Split(text, ";")
+	for i, w := range windows {
+		at := windowLine.FindStringSubmatchIndex(w)
+		if at == nil {
+			continue
+		}
+		from, to := strings.ToLower(w[at[4]:at[5]]), strings.ToLower(w[at[8]:at[9]])
+		open, known, end, sign := from, to, at[5], time.Duration(1)
+		if strings.HasSuffix(from, "m") {
+			open, known, end, sign = to, from, at[9], -1
+		}
+		morning, err := time.Parse(timeOfDay, spellTime(open+"am"))
+		if err != nil || !strings.HasSuffix(known, "m") || strings.HasPrefix(open, "0:") || strings.HasPrefix(open, "00") {
+			continue
+		}
+		other, _ := time.Parse(timeOfDay, spellTime(known))
+		meridiem := "pm"
+		if length := (sign*other.Sub(morning) + 24*time.Hour) % (24 * time.Hour); length > 0 && length <= 12*time.Hour {
+			meridiem = "am"
+		}
+		windows[i] = w[:end] + meridiem + w[end:]
+	}
+	return strings.Join(windows, ";")
+}
+
+// withColon takes HHMM. The keys from and to do not, because YAML 1.1 parsers turn 22:00 into 1320.
+func withColon(text string) string {
+	if len(text) == len("HHMM") && isNumber(text) {
+		return text[:2] + ":" + text[2:]
+	}
+	return text
 }
 
 func twoDigitHour(text string) string {
@@ -36,8 +93,11 @@ func twoDigitHour(text string) string {
 	return text
 }
 
-// spellTime takes the 12-hour clock, and seconds that are zero.
+// spellTime takes the 12-hour clock, midnight, noon, and seconds that are zero.
 func spellTime(text string) string {
+	if named := map[string]string{"midnight": "00:00", "noon": "12:00"}[strings.ToLower(text)]; named != "" {
+		return named
+	}
 	for _, layout := range []string{"15:04:05", "3pm", "3:04pm"} {
 		if t, err := time.Parse(layout, strings.ToLower(strings.ReplaceAll(text, " ", ""))); err == nil && t.Second() == 0 {
 			return t.Format(timeOfDay)
@@ -62,7 +122,8 @@ var (
 // splitDays takes names of days, ranges of them, and several of these separated by commas or spaces.
 func splitDays(text string) []string {
 	var days []string
-	for _, part := range strings.Fields(strings.ReplaceAll(dayRange.ReplaceAllString(strings.ToLower(text), "-"), ",", " ")) {
+	text = strings.NewReplacer("every day", "daily", "everyday", "daily", "every ", "").Replace(strings.ToLower(text))
+	for _, part := range strings.Fields(strings.ReplaceAll(dayRange.ReplaceAllString(text, "-"), ",", " ")) {
 		from, to, isRange := strings.Cut(or(dayGroups[part], part), "-")
 		first, last := weekdayOf(from), weekdayOf(to)
 		if !isRange {

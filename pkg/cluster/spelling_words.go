@@ -24,10 +24,11 @@ func ifValid(text, rewritten string, valid func(string) bool) string {
 
 // synonyms are other tools' words for the values of enumerations, as folded writes them.
 var synonyms = map[string][]string{
-	"amd64": {"x8664"}, "arm64": {"aarch64"},
+	"amd64": {"x8664", "linux/amd64"}, "arm64": {"aarch64", "linux/arm64"},
+	"path": {"pathstyle"}, "virtual": {"virtualhosted", "virtualhostedstyle"},
 	"on": {"yes", "true"}, "off": {"no", "false"},
 	"worker": {"workers"}, "workers": {"worker"},
-	"control-plane": {"controlplanes"}, "control-planes": {"controlplane"},
+	"control-plane": {"controlplanes", "master"}, "control-planes": {"controlplane", "masters"},
 }
 
 var wordSeparators = strings.NewReplacer("-", "", "_", "", " ", "")
@@ -60,6 +61,62 @@ func splitCommas(text string) []string {
 		}
 	}
 	return parts
+}
+
+// splitList splits text at commas, and at spaces and semicolons if all the words are elements.
+func splitList(text string, isElement func(string) bool) []string {
+	var parts []string
+	for _, part := range splitCommas(text) {
+		words := strings.Fields(strings.ReplaceAll(part, ";", " "))
+		if len(words) == 0 || slices.ContainsFunc(words, func(word string) bool { return !isElement(word) }) {
+			words = []string{part}
+		}
+		parts = append(parts, words...)
+	}
+	return parts
+}
+
+func splitSANs(text string) []string {
+	return splitList(sanType.ReplaceAllString(text, "$1"), func(word string) bool { return strings.ContainsAny(strings.Trim(word, "."), ".:") })
+}
+
+// sanType matches what OpenSSL writes before a subject alternative name.
+var sanType = regexp.MustCompile(`(?i)(^|[\s,;])(?:DNS|IP|IP Address): ?`)
+
+func spellRegistry(text string) string {
+	if text == "*" {
+		return DefaultRegistry
+	}
+	host := strings.TrimSuffix(strings.TrimPrefix(strings.ToLower(text), "https://"), "/")
+	if !strings.Contains(text, "/") || strings.Contains(host, "/") || host == "" {
+		return text
+	}
+	return host
+}
+
+func spellBucket(text string) string {
+	return ifValid(text, strings.TrimSuffix(strings.TrimPrefix(text, "s3://"), "/"), bucketName.MatchString)
+}
+
+func spellKeyPrefix(text string) string {
+	if keyPrefix.MatchString(text) {
+		return text
+	}
+	return ifValid(text, strings.Trim(text, "/"), keyPrefix.MatchString)
+}
+
+var awsStyleRegion = regexp.MustCompile(`^[a-z]{2}(-[a-z]+)+-\d+$`)
+
+// spellRegion folds only names such as eu-central-1: other services have regions in upper case.
+func spellRegion(text string) string {
+	return ifValid(text, strings.ToLower(text), awsStyleRegion.MatchString)
+}
+
+func spellPercentage(text string) string {
+	if number, ok := strings.CutSuffix(text, " %"); ok && isNumber(number) {
+		return number + "%"
+	}
+	return text
 }
 
 func spellName(text string) string { return ifValid(text, strings.ToLower(text), label.MatchString) }
@@ -104,8 +161,11 @@ func (v *validator) uuids() {
 	}
 }
 
+// sumFileName matches the file name in a line of sha256sum's output.
+var sumFileName = regexp.MustCompile(` [ *]?\S+$`)
+
 func spellDigest(text string) string {
-	return ifValid(text, strings.TrimPrefix(strings.ToLower(text), "sha256:"), func(sum string) bool { return isHex(sum, 64) })
+	return ifValid(text, strings.TrimPrefix(strings.ToLower(sumFileName.ReplaceAllString(text, "")), "sha256:"), func(sum string) bool { return isHex(sum, 64) })
 }
 
 func spellKeyHash(text string) string { return ifValid(text, "sha256:"+spellDigest(text), IsCAHash) }
@@ -142,9 +202,9 @@ func spellURL(text string) string {
 
 func spellMirror(text string) string { return spellURL(oneOf([]string{Publishers})(text)) }
 
-// spellProxy takes HOST:PORT for an HTTP proxy, as curl and Go do.
+// spellProxy takes [USER:PASSWORD@]HOST:PORT for an HTTP proxy, as curl and Go do.
 func spellProxy(text string) string {
-	if host, _, ok := (Endpoint{Address: text}).HostPort(); ok && isHost(host) {
+	if host, _, ok := (Endpoint{Address: text[strings.LastIndex(text, "@")+1:]}).HostPort(); ok && isHost(host) && !strings.Contains(text, "/") {
 		return "http://" + text
 	}
 	return text
@@ -152,7 +212,7 @@ func spellProxy(text string) string {
 
 // spellImage folds only the registry: tags are case-sensitive.
 func spellImage(text string) string {
-	registry, rest, _ := strings.Cut(text, "/")
+	registry, rest, _ := strings.Cut(strings.TrimPrefix(text, "https://"), "/")
 	return ifValid(text, strings.TrimRight(strings.ToLower(registry)+"/"+rest, "/"), func(image string) bool {
 		return imageRepository.MatchString(image) || imageTag.MatchString(image)
 	})

@@ -72,7 +72,11 @@ func (v *validator) endpoint() {
 func (v *validator) endpointHint(address string) string {
 	host, port := nearHost(address), strconv.Itoa(apiPort)
 	written, _, _ := strings.Cut(schemePart.ReplaceAllString(bare(address), ""), "/")
-	if a, ok := strings.CutSuffix(written, ":6443"); ok && nearAddress(a) != "" { // IPv6 without brackets
+	if i := strings.LastIndex(written, ":"); mayEndInPort(written) && nearAddress(written[:i]) != "" { // IPv6 without brackets
+		a := written[:i]
+		if _, given, ok := (Endpoint{Address: "host" + written[i:]}).HostPort(); ok && v.Spec.Kubernetes.Endpoint.External {
+			port = strconv.Itoa(int(given))
+		}
 		host = nearAddress(a)
 	}
 	if _, p, ok := (Endpoint{Address: lookalikes.Replace(written)}).HostPort(); ok {

@@ -3,6 +3,7 @@ package input
 import (
 	"errors"
 	"fmt"
+	"math/big"
 	"net"
 	"net/netip"
 	"strings"
@@ -43,21 +44,16 @@ func Range(text string) ([]netip.Prefix, error) {
 		return nil, fmt.Errorf("the range ends before it begins; use %s-%s", last, first)
 	}
 	var prefixes []netip.Prefix
-	for first.IsValid() && !last.Less(first) {
-		p := netip.PrefixFrom(first, 0)
-		for p != p.Masked() || last.Less(lastOf(p)) {
-			p = netip.PrefixFrom(first, p.Bits()+1)
+	next, end := new(big.Int).SetBytes(first.AsSlice()), new(big.Int).SetBytes(last.AsSlice())
+	one, size, buffer := big.NewInt(1), new(big.Int), first.AsSlice()
+	for end.Add(end, one); next.Cmp(end) < 0; {
+		hostBits := size.Sub(end, next).BitLen() - 1
+		if next.Sign() > 0 {
+			hostBits = min(hostBits, int(next.TrailingZeroBits()))
 		}
-		prefixes, first = append(prefixes, p), lastOf(p).Next()
+		a, _ := netip.AddrFromSlice(next.FillBytes(buffer))
+		prefixes = append(prefixes, netip.PrefixFrom(a, a.BitLen()-hostBits))
+		next.Add(next, size.Lsh(one, uint(hostBits)))
 	}
 	return prefixes, nil
-}
-
-func lastOf(p netip.Prefix) netip.Addr {
-	b := p.Addr().AsSlice()
-	for i, mask := range net.CIDRMask(p.Bits(), p.Addr().BitLen()) {
-		b[i] |= ^mask
-	}
-	a, _ := netip.AddrFromSlice(b)
-	return a
 }

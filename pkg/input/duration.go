@@ -22,13 +22,23 @@ var durationUnits = map[time.Duration]string{
 // quantity is a number and its unit at the start of a string.
 var quantity = regexp.MustCompile(`^(\d{1,20}(?:\.\d{0,20})?|\.\d{1,20}) *(\pL*) *`)
 
+var (
+	intervals   = map[string]string{"hourly": "1h", "daily": "1d", "weekly": "1w"}
+	isoDuration = regexp.MustCompile(`^p((?:[\d.]+[wd])*)(?:t((?:[\d.]+[hms])+))?$`)
+)
+
 // Duration parses what time.ParseDuration does, and also days of 24 hours, weeks, unit names and
-// spaces, in any letter case: "1d", "1w 2d", "90 Minutes". A capital M alone is refused, because
-// systemd and others read it as months.
+// spaces, in any letter case: "1d", "1w 2d", "90 Minutes", "1h, 30m", "PT10M", "daily". A capital M
+// alone is refused, because systemd and others read it as months.
 func Duration(text string) (time.Duration, error) {
 	rest := strings.TrimSpace(text)
 	if d, err := time.ParseDuration(rest); err == nil {
 		return d, nil
+	}
+	if m := isoDuration.FindStringSubmatch(strings.ToLower(rest)); m != nil {
+		rest = m[1] + m[2]
+	} else if interval, ok := intervals[strings.ToLower(rest)]; ok {
+		rest = interval
 	}
 	total := new(big.Rat)
 	for {
@@ -46,7 +56,7 @@ func Duration(text string) (time.Duration, error) {
 			return 0, errors.New("unknown unit; expected s, m, h, d or w")
 		}
 		total.Add(total, scale(m[1], int64(unit)))
-		if rest = rest[len(m[0]):]; rest == "" {
+		if rest = strings.TrimLeft(rest[len(m[0]):], ", "); rest == "" {
 			n, err := whole(total)
 			return time.Duration(n), err
 		}

@@ -30,6 +30,7 @@ func parses[T any](t *testing.T, parse func(string) (T, error), cases map[string
 func TestDuration(t *testing.T) {
 	parses[time.Duration](t, Duration, map[string]string{
 		"0": "0s", "-5m": "-5m0s", "1h30m": "1h30m0s", "1d": "24h0m0s", "1w 2D": "216h0m0s", " 90 Minutes ": "1h30m0s", "1.5d": "36h0m0s", "2H": "2h0m0s", "010d": "240h0m0s",
+		"1h, 30m": "1h30m0s", "PT10M": "10m0s", "P1DT2H": "26h0m0s", "Daily": "24h0m0s", "P1M": "error", "P": "error", "1,5h": "error",
 		"": "error", "5": "error", "1M": "error", "1y": "error", "d": "error", "1d5": "error", "99999999w": "error",
 	})
 }

@@ -26,7 +26,7 @@ type remedy struct {
 func (r remedy) apply(file string) (string, error) {
 	var doc yaml.Node
 	if err := yaml.Unmarshal(Text([]byte(file)), &doc); err != nil || len(doc.Content) == 0 {
-		return "", fmt.Errorf("the file cannot be edited as YAML: %v", err)
+		return "", fmt.Errorf("the file cannot be edited as YAML: %w", err)
 	}
 	for _, c := range r.changes {
 		if err := c(doc.Content[0]); err != nil {

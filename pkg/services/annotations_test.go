@@ -130,7 +130,7 @@ func TestAnnotations(t *testing.T) {
 func TestUnknownAnnotations(t *testing.T) {
 	const generic = "muster.dev/pool or muster.dev/share"
 	for key, remedy := range map[string]string{
-		"muster.dev/addrexs":               AnnotationAddress,
+		"muster.dev/addrexs":              AnnotationAddress,
 		"msuter.dev/pool":                 AnnotationPool,
 		"muster.io/share":                 AnnotationShare,
 		"muster.dev/ip":                   generic,

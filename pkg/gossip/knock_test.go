@@ -48,6 +48,7 @@ func TestKnock(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		t.Cleanup(func() { _ = g.list.Shutdown() }) // frees the port for the next run
 		running.Go(func() { _ = g.Run(ctx, func() []netip.Addr { return []netip.Addr{local(1)} }, nil) })
 		return g
 	}

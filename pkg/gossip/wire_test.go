@@ -90,6 +90,11 @@ func (p *port) DialTimeout(to string, timeout time.Duration) (net.Conn, error) {
 		return nil, errors.New("i/o timeout")
 	}
 	near, far := net.Pipe()
+	p.wire.mu.Lock()
+	defer p.wire.mu.Unlock()
+	if p.wire.nodes[q.at.Addr()] != q { // it has just shut down
+		return nil, errors.New("connection refused")
+	}
 	select {
 	case q.streams <- addressed{far, net.TCPAddrFromAddrPort(p.at)}:
 		return near, nil
@@ -104,7 +109,15 @@ func (p *port) Shutdown() error {
 	if p.wire.nodes[p.at.Addr()] == p {
 		delete(p.wire.nodes, p.at.Addr())
 	}
-	return nil
+	// Like the kernel, close the connections that were never accepted. A write to one would block forever.
+	for {
+		select {
+		case c := <-p.streams:
+			c.Close()
+		default:
+			return nil
+		}
+	}
 }
 
 // addressed is a pipe that knows who is at the other end.

@@ -28,6 +28,7 @@ func TestCommands(t *testing.T) {
 		t.Run(r.String(), func(t *testing.T) {
 			former := programs(t, r)
 			t.Run("flags", func(t *testing.T) { compareFlags(t, former, today) })
+			t.Run("schema", func(t *testing.T) { compareClusterSchemas(t, former, today) })
 			compareLines(t, r, lines, former, today)
 		})
 	}

@@ -39,7 +39,7 @@ var linesSince45a8af9 = []commandLine{
 	{"userdata diff cluster.yaml changed.yaml -o json", 0, true},
 	{"userdata diff cluster.yaml changed.yaml --exit-code", 1, false},
 	{"userdata diff cluster.yaml", 0, false},
-	{"userdata schema", 0, true},
+	{"userdata schema", 0, false}, // see compareClusterSchemas
 	{"userdata version -o json", 0, true},
 	{"userdata completion bash", 0, false},
 	{"userdata completion csh", 64, false},

@@ -22,7 +22,7 @@ func deadLeader(t *testing.T, w *world) {
 	t.Helper()
 	w.named("cp1").initBlocks = make(chan struct{})
 	w.boot("cp1")
-	w.pass(time.Second) // it is in sight before a quorum is, so it leads
+	w.pass(time.Second) // it is reachable before a quorum is, so it leads
 	for _, s := range w.servers {
 		if s.name != "cp1" {
 			w.boot(s.name)

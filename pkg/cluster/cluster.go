@@ -210,8 +210,9 @@ type Kubernetes struct {
 	// Version is the full Kubernetes version, such as v1.36.3.
 	Version string `yaml:"version" required:"true" example:"v1.36.3"`
 	// Endpoint is the address that clients use to reach the API server. Use host:port if the host
-	// is in network.elasticIPs, or {address: host:port, external: true} for an externally managed
-	// address, such as a load balancer. Optional with a single control plane.
+	// is in network.elasticIPs, {local: true} if the control planes share no address, or
+	// {address: host:port, external: true} for an externally managed address, such as a load
+	// balancer. Optional with a single control plane.
 	Endpoint Endpoint `yaml:"endpoint,omitempty"`
 	// PodSubnets are the pod CIDRs, at most one per address family. By default, each node is allocated a /24
 	// from an IPv4 range. From an IPv6 range of size /48 to /56, each node is allocated a /64. For
@@ -270,14 +271,20 @@ type Kubernetes struct {
 	SkipPhases []string `yaml:"skipPhases,omitempty"`
 }
 
-// Endpoint is the address that clients use to reach the API server: either host:port, or
-// {address, external: true} for an address that muster does not announce.
+// Endpoint is the address that clients use to reach the API server: host:port,
+// {local: true} for a cluster-local name, or {address, external: true} for an address that muster
+// does not announce.
 type Endpoint struct {
-	// Address is the endpoint in host:port form.
+	// Address is the endpoint in host:port form. Default with `local`: api.NAME.internal:6443,
+	// where NAME is the name of the cluster.
 	Address string `yaml:"address,omitempty"`
 	// External indicates that the address is managed externally. muster does not assign or
 	// announce it.
 	External bool `yaml:"external,omitempty"`
+	// Local makes the host a cluster-local name, which muster adds to /etc/hosts on every server.
+	// The name leads to the API server on a control plane, and to a balancer for all control planes
+	// on a worker. The network does not have to provide a shared address.
+	Local bool `yaml:"local,omitempty"`
 }
 
 // Containerd extends the containerd configuration that muster generates.
@@ -290,10 +297,18 @@ type Containerd struct {
 
 // Network configures the pod network, the addresses that servers announce, and the firewall.
 type Network struct {
-	// ElasticIPs are addresses whose traffic the routers forward to any server that announces them.
+	// ElasticIPs are addresses that the control planes share, through BGP or on the servers' subnet.
 	ElasticIPs   []ElasticIP  `yaml:"elasticIPs,omitempty"`
 	BGP          BGP          `yaml:"bgp,omitempty"`
+	Link         Link         `yaml:"link,omitempty"`
 	LoadBalancer LoadBalancer `yaml:"loadBalancer,omitempty"`
+	// NodeAddress selects the address that servers use to reach each other. Use `public` for servers
+	// that have no private network: the firewall then admits only the addresses of members, and
+	// `podEncryption` is required. Default: private.
+	NodeAddress string `yaml:"nodeAddress,omitempty" allowed:"private public"`
+	// PodEncryption encrypts pod traffic between nodes. `wireguard` requires `podNetwork: flannel`
+	// and uses UDP 51820 and 51821. Cannot be changed after the cluster has formed. Default: none.
+	PodEncryption string `yaml:"podEncryption,omitempty" allowed:"none wireguard"`
 	// PodNetwork is the pod network that the control planes install before any add-ons. Both
 	// `flannel` (UDP 8472) and `calico` (UDP 4789) use VXLAN. Only `calico` enforces
 	// NetworkPolicies. If set to `none`, you install a pod network yourself, for example as an
@@ -303,12 +318,16 @@ type Network struct {
 	Firewall   Firewall `yaml:"firewall,omitempty"`
 }
 
-// ElasticIP is an address assigned to the loopback interface of the selected servers.
+// ElasticIP is an address that the selected servers share.
 type ElasticIP struct {
 	// Address is the address, as a /32 or /128.
 	Address netip.Prefix `yaml:"address" required:"true" example:"147.75.194.92/32"`
 	// On selects the servers that hold the address while they are healthy.
 	On string `yaml:"on" required:"true" allowed:"control-planes"`
+	// Via selects how traffic reaches the address. With `bgp`, every healthy server announces it to
+	// its routers. With `link`, the address is in the servers' subnet, and one healthy server at a
+	// time holds it and answers ARP or neighbour solicitations for it. Default: bgp.
+	Via string `yaml:"via,omitempty" allowed:"bgp link"`
 }
 
 // OnControlPlanes is the one value of ElasticIP.On so far.
@@ -327,6 +346,9 @@ type Ports struct {
 	// Metrics is the port for Prometheus metrics, served over plain HTTP at /metrics. If unset,
 	// metrics are disabled.
 	Metrics uint16 `yaml:"metrics,omitempty" example:"9764"`
+	// Link is the port for the broadcasts of servers that hold an address with `via: link` (UDP).
+	// Default: 9765.
+	Link uint16 `yaml:"link,omitempty" example:"9765"`
 }
 
 // Unsafe disables safety checks. Use it only on test servers.

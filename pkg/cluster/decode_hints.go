@@ -29,7 +29,7 @@ func asMapping(t reflect.Type, path string, n *yaml.Node) string {
 	for f := range fieldsOf(t) {
 		first, _, _ := strings.Cut(f.Tag.Get("allowed"), " ")
 		example := cmp.Or(f.Tag.Get("example"), first)
-		if f.Tag.Get("required") == "" {
+		if f.Tag.Get("required") == "" && f.Tag.Get("usual") == "" { // usual: required in most cases
 			continue
 		} else if !placed && (fieldKey(f) != "name" || label.MatchString(n.Value)) && first == "" && canHold(f.Type, n.Value) {
 			if example, placed = asElement(f.Type, path, n), true; f.Type.Kind() == reflect.Slice {

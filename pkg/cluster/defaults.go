@@ -23,10 +23,14 @@ func withDefaults(c Cluster) Cluster {
 	set(&s.Identity.Source, "auto")
 	// A server without NTP must not hold up the rest for ever.
 	set(&s.Time.Require, "auto")
+	s.Network = s.Network.withoutDefaultsWritten()
+	if s.Kubernetes.Endpoint.Local {
+		set(&s.Kubernetes.Endpoint.Address, "api."+c.Metadata.Name+".internal:6443")
+	}
 	// An Elastic IP that nobody announces leads nowhere; without one there is
 	// nothing to announce.
 	speaker := SpeakerNone
-	if len(s.Network.ElasticIPs) > 0 {
+	if len(s.Network.ElasticIPsVia(ViaBGP)) > 0 {
 		speaker = SpeakerBuiltin
 	}
 	bgp := &s.Network.BGP

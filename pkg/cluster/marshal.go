@@ -45,7 +45,7 @@ func encode(v reflect.Value) (*yaml.Node, error) {
 	case Secret:
 		return word(x.Reveal())
 	case Endpoint:
-		if !x.External {
+		if !x.External && !x.Local {
 			return word(x.Address)
 		}
 	case encoding.TextMarshaler: // netip

@@ -39,13 +39,12 @@ type KubeVIP struct {
 
 // LoadBalancer configures address assignment for Services of type LoadBalancer.
 type LoadBalancer struct {
-	// Class selects the Services that muster handles when `bgp.services` is `builtin`. If set to
+	// Class selects the Services that muster assigns addresses to. If set to
 	// `any`, it handles Services that have no class or have spec.loadBalancerClass muster.dev/bgp.
 	// If set to `own`, it handles only Services with that class, so that another load balancer can handle the
 	// remaining Services. Default: any.
 	Class string `yaml:"class,omitempty" allowed:"any own"`
-	// Pools are the pools from which Service addresses are assigned. The speaker in bgp.services announces the
-	// addresses.
+	// Pools are the pools from which Service addresses are assigned.
 	Pools []Pool `yaml:"pools,omitempty"`
 }
 
@@ -55,8 +54,16 @@ type Pool struct {
 	// the list.
 	Name string `yaml:"name" required:"true" example:"public"`
 	// Addresses are the pool's CIDRs. They must not overlap the pod ranges, the Service ranges or
-	// the Elastic IPs.
-	Addresses []netip.Prefix `yaml:"addresses" required:"true" example:"[147.75.40.8/29]"`
+	// the Elastic IPs. Required, except with `via: nodes`.
+	Addresses []netip.Prefix `yaml:"addresses,omitempty" usual:"true" example:"[147.75.40.8/29]"`
+	// Via selects how traffic reaches the Services. With `bgp`, the speaker in bgp.services announces
+	// the addresses. With `link`, the addresses are in the servers' subnet, and one server at a time
+	// answers ARP or neighbour solicitations for each. With `nodes`, Services use the nodes' own
+	// addresses. Default: bgp.
+	Via string `yaml:"via,omitempty" allowed:"bgp link nodes"`
+	// Of selects which address of each node a pool with `via: nodes` uses. Default: the address
+	// that network.nodeAddress selects.
+	Of string `yaml:"of,omitempty" allowed:"private public"`
 	// Manual reserves the pool for Services that explicitly request it or one of its addresses.
 	Manual bool `yaml:"manual,omitempty"`
 	// Retired stops new assignments from the pool. Addresses in use are still announced. Requires

@@ -62,7 +62,9 @@ func (v *validator) endpoint() {
 		v.example(at, a)
 		return
 	}
-	v.announced(at, host, a)
+	if !e.Local {
+		v.announced(at, host, a)
+	}
 	if port != apiPort {
 		v.errorf(at, use(net.JoinHostPort(host, "6443"), ""), "invalid port %d: the API servers listen on %d, and Elastic IPs do not translate ports", port, apiPort)
 	}
@@ -102,7 +104,7 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 			return
 		}
 		if e.Address.Addr() == a {
-			if v.Spec.Network.BGP.ControlPlane == SpeakerNone {
+			if e.Via != ViaLink && v.Spec.Network.BGP.ControlPlane == SpeakerNone {
 				v.errorf(speakerKey, "use builtin, or "+v.withoutSpeaker(), "no speaker is configured to announce the endpoint %s", host)
 			}
 			return

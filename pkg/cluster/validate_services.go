@@ -81,10 +81,11 @@ func (v *validator) services() {
 		return
 	}
 	v.name(bgpAt+".namespace", bgp.Namespace)
+	routed := len(v.Spec.Network.LoadBalancer.PoolsVia(ViaBGP))
 	switch {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
 		v.errorf(bgpAt+".namespace", "remove it, or set "+bgpAt+".services to metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
-	case bgp.Services == ServicesNone && len(pools) > 0:
+	case bgp.Services == ServicesNone && routed > 0:
 		v.errorf(at, "set "+bgpAt+".services: builtin, or remove it", "no speaker is configured to assign and announce these addresses")
 	case bgp.Services != ServicesNone && len(pools) == 0:
 		v.missing(at, "set "+at+": [{name: public, addresses: [147.75.40.8/29]}] with your own range, or "+v.withoutServices())
@@ -112,6 +113,9 @@ func (v *validator) services() {
 			v.errorf(index(at, i)+".name", renamed(p.Name, i), "%q is already used by pools[%d]", abbreviate(p.Name), j)
 		}
 		names[p.Name] = i
+		if len(p.Addresses) == 0 && p.Via != ViaNodes {
+			v.missing(index(at, i)+".addresses", "for example addresses: [147.75.40.8/29]")
+		}
 		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
 			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a, written[j])

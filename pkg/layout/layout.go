@@ -75,6 +75,8 @@ const (
 	FirewallState  = "/run/muster/firewall.json" // how the packet filter's table looked when it was right
 	AnnouncePlan   = "/run/muster/announce.json" // 0600: holds MD5 passwords
 	AnnounceSock   = "/run/muster/announce.sock"
+	LinkPlan       = "/run/muster/link.json" // the addresses that muster-link may hold
+	LinkSock       = "/run/muster/link.sock"
 	ServicesWork   = "/run/muster/services-work" // Services have worked on this server since the boot
 	KubeadmPatches = "/etc/kubernetes/patches"
 	Kubernetes     = "/etc/kubernetes"
@@ -113,6 +115,7 @@ const (
 	UnitRestore        = "muster-restore.service"
 	UnitKubeadmRestore = "kubeadm-restore.service"
 	UnitAnnounce       = "muster-announce.service"
+	UnitLink           = "muster-link.service"
 	UnitKubeadmInit    = "kubeadm-init.service"
 	UnitKubeadmUpgrade = "kubeadm-upgrade.service"
 	UnitKubeadmJoin    = "kubeadm-join.service"

@@ -155,6 +155,8 @@ type NetworkStatus struct {
 	// OldSpeaker says that the BGP speaker is older than the agent: it starts anew when it
 	// is this server's turn, and announces no new Services until then.
 	OldSpeaker bool `json:"oldSpeaker,omitempty"`
+	// Link is set on servers that can hold addresses with `via: link`.
+	Link *LinkStatus `json:"link,omitempty"`
 }
 
 // ServicesStatus is what a server knows of the addresses of Services.

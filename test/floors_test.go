@@ -38,7 +38,7 @@ var floors = map[string]int{
 	"pkg/addons": 2, "pkg/announce": 2, "pkg/artifact": 2, "pkg/bake": 2, "pkg/cloudinit": 2, "pkg/directory": 2, "pkg/discovery": 2, "pkg/drive": 2, "pkg/durable": 2, "pkg/events": 2, "pkg/firewall": 2, "pkg/gossip": 2,
 	"pkg/host": 2, "pkg/identity": 2, "pkg/kubeadm": 2, "pkg/loadbalancer": 2, "pkg/metadata": 2, "pkg/network": 2,
 	"pkg/doctor": 2, "pkg/report": 2, "pkg/support": 2, "pkg/restore": 2, "pkg/rpc": 2, "pkg/snapshot": 2,
-	"pkg/systemd": 2, "pkg/tpm": 2, "pkg/upgrade": 2,
+	"pkg/internal/link": 2, "pkg/systemd": 2, "pkg/tpm": 2, "pkg/upgrade": 2,
 	// Wires the adapters into the agent.
 	"pkg/machine": 3,
 	// Commands.

@@ -40,7 +40,8 @@ type KubeVIP struct {
 // LoadBalancer configures address assignment for Services of type LoadBalancer.
 type LoadBalancer struct {
 	// Class selects the Services that muster assigns addresses to. If set to
-	// `any`, it handles Services that have no class or have spec.loadBalancerClass muster.dev/bgp.
+	// `any`, it handles Services that have no class or have spec.loadBalancerClass
+	// muster.dev/load-balancer (or its earlier name, muster.dev/bgp).
 	// If set to `own`, it handles only Services with that class, so that another load balancer can handle the
 	// remaining Services. Default: any.
 	Class string `yaml:"class,omitempty" allowed:"any own"`

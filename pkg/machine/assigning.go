@@ -24,7 +24,7 @@ func newAssigner(network cluster.Network, log *slog.Logger) assigner {
 }
 
 func (a assigner) Run(ctx context.Context, self bootstrap.Self, report func(member.AssigningStatus)) {
-	w := loadbalancer.Assigner{Cluster: a.kubernetes, Rules: services.RulesOf(a.network, self.Device.Platform), Now: time.Now, Log: a.log}
+	w := loadbalancer.Assigner{Cluster: a.kubernetes, Rules: services.AssignerRules(a.network, self.Device.Platform), Now: time.Now, Log: a.log}
 	w.Run(ctx, func(s loadbalancer.State) {
 		status := member.AssigningStatus{Waiting: s.Waiting}
 		if s.Problem != nil {
@@ -39,5 +39,5 @@ func (a assigner) Stranded(ctx context.Context, was, is cluster.Network) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	return services.RulesOf(was, "").Stranded(services.RulesOf(is, ""), all), nil
+	return services.StrandedBy(was, is, all), nil
 }

@@ -158,7 +158,7 @@ type look struct {
 	tenants   map[netip.Addr]*tenants        // the users that muster manages
 	strangers map[netip.Addr]*tenants        // the other users
 	has       map[string]map[slot]netip.Addr // by UID: those that a Service of ours keeps
-	count     map[int]int                    // by family: addresses that are announced
+	count     map[int]int                    // by family: addresses that are announced over BGP
 	former    map[offer]netip.Addr           // addresses that rest, by the Service that had them
 	supplies  map[offer]*supply              // by requested pools
 	shareable map[offer]*shareable           // by sharing key
@@ -222,7 +222,7 @@ func (l *look) serve(s *Service) {
 			continue
 		}
 		found, reason, why := l.find(s, w, at)
-		if reason == "" && len(l.users[found]) == 0 { // the count does not yet include this Service's other new addresses
+		if reason == "" && len(l.users[found]) == 0 && l.index.routed(found) { // the count does not yet include this Service's other new addresses
 			if added[at.family]++; l.Limit > 0 && l.count[at.family]+added[at.family] > l.Limit {
 				reason, why = NoAddress, l.limitText(at.family)
 			}

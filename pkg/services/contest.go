@@ -95,5 +95,5 @@ func (c *Contest) contested(now time.Time, s *Service) (left time.Duration, n No
 		}
 	}
 	return left, Note{s, OtherController, fmt.Sprintf("%s changed the address in this Service's status %d times within a minute, so muster will not update it for 10 minutes; "+
-		"select one controller with spec.loadBalancerClass (%s), or stop the other controller", by, contestChanges, Class)}
+		"select one controller with spec.loadBalancerClass (%s), or stop the other controller", by, contestChanges, LoadBalancerClass)}
 }

@@ -18,13 +18,16 @@ func (l *look) find(s *Service, w *wish, at slot) (a netip.Addr, reason, why str
 	if free.err != nil {
 		return a, NoAddress, free.err.Error()
 	}
-	if a, there := l.former[offer{s.String(), family}]; there && len(l.users[a]) == 0 && l.offers(w, a) && !l.full(family) {
+	if a, there := l.former[offer{s.String(), family}]; there && len(l.users[a]) == 0 && l.offers(w, a) && !l.exceeds(a) {
 		return a, "", ""
 	}
 	if a, found := l.shared(s, w, family); found {
 		return a, "", ""
 	}
-	if l.full(family) {
+	if l.full(family) && free.unrouted != nil {
+		if a, found := free.unrouted.peek(l.taken, l.used); found {
+			return a, "", ""
+		}
 		return a, NoAddress, l.limitText(family)
 	}
 	a, found := free.peek(l.taken, l.used)
@@ -70,7 +73,7 @@ func (l *look) asked(s *Service, w *wish, a netip.Addr) (reason, why string) {
 		return AddressTaken, fmt.Sprintf("%s was recently released by Service %s and becomes available after 5 minutes", a, c.Parent)
 	case occupied:
 		return AddressTaken, fmt.Sprintf("cannot claim %s: IPAddress %s already exists and was not created by muster", a, a)
-	case l.full(familyOf(a)):
+	case l.exceeds(a):
 		return NoAddress, l.limitText(familyOf(a))
 	}
 	return "", ""
@@ -85,6 +88,9 @@ func (l *look) taken(a netip.Addr) bool {
 
 // full says that a server announces as many addresses of the family as its routers take.
 func (l *look) full(family int) bool { return l.Limit > 0 && l.count[family] >= l.Limit }
+
+// exceeds reports whether assigning a would exceed the routers' limit.
+func (l *look) exceeds(a netip.Addr) bool { return l.index.routed(a) && l.full(familyOf(a)) }
 
 func (l *look) limitText(family int) string {
 	return fmt.Sprintf("the routers' limit of %d IPv%d addresses per server, including Elastic IPs, has been reached (network.bgp.maxPrefixes)", l.Limit, family)

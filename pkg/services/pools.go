@@ -14,7 +14,7 @@ import (
 type Rules struct {
 	Pools   []cluster.Pool
 	OnlyOwn bool // Services without a class are left to others
-	// Limit is how many addresses of one family a server may announce, Elastic IPs
+	// Limit is how many addresses of one family a server may announce over BGP, Elastic
 	// included; 0 is any number.
 	Limit   int
 	Elastic []netip.Prefix
@@ -27,6 +27,27 @@ func RulesOf(network cluster.Network, platform string) Rules {
 		r.Elastic = append(r.Elastic, e.Address)
 	}
 	return r
+}
+
+// AssignerRules returns the rules for the pools from which muster assigns addresses. If bgp.services names
+// another load balancer, Services without a class are left to it: it would overwrite muster's addresses.
+func AssignerRules(network cluster.Network, platform string) Rules {
+	r := RulesOf(network, platform)
+	r.Pools, r.Elastic = network.Assigned().Pools, network.ElasticIPsVia(cluster.ViaBGP)
+	r.OnlyOwn = r.OnlyOwn || !slices.Contains([]string{"", cluster.ServicesNone, cluster.ServicesBuiltin}, network.BGP.Services)
+	return r
+}
+
+// StrandedBy lists the Services that a change of the cluster file would leave with an address in no pool.
+// BGP pools count only if muster announces them before or after the change, and not if the change turns
+// bgp.services off, which requires removing them.
+func StrandedBy(was, is cluster.Network, all []Service) []string {
+	before := RulesOf(was, "")
+	builtin := was.BGP.Services == cluster.ServicesBuiltin || is.BGP.Services == cluster.ServicesBuiltin
+	if !builtin || is.BGP.Services == cluster.ServicesNone {
+		before.Pools = slices.DeleteFunc(slices.Clone(before.Pools), func(p cluster.Pool) bool { return p.Reached() == cluster.ViaBGP })
+	}
+	return before.Stranded(RulesOf(is, ""), all)
 }
 
 // PoolOf is the pool that has an address, nil when none has it.
@@ -91,6 +112,12 @@ func (x *poolIndex) rangeOf(a netip.Addr) netip.Prefix {
 
 // poolOf returns the pool that contains a, or nil.
 func (x *poolIndex) poolOf(a netip.Addr) *cluster.Pool { return x.byRange[x.rangeOf(a)] }
+
+// routed reports whether a is in a BGP pool, and so counts towards the routers' prefix limit.
+func (x *poolIndex) routed(a netip.Addr) bool {
+	p := x.poolOf(a)
+	return p != nil && p.Reached() == cluster.ViaBGP
+}
 
 // resolve returns the ranges that an entry of Calico's pool lists selects. An entry is a pool's name, a CIDR,
 // or NAME-N, which is what `bootstrap net render` calls the Nth range of a pool in Calico.

@@ -14,7 +14,10 @@ import (
 	"time"
 )
 
-// Class is the spec.loadBalancerClass of Services that only muster serves.
+// LoadBalancerClass is the spec.loadBalancerClass of Services that only muster serves.
+const LoadBalancerClass = "muster.dev/load-balancer"
+
+// Class is the earlier name of LoadBalancerClass. Both select every kind of pool.
 const Class = "muster.dev/bgp"
 
 // Service is what muster reads of a Service of type LoadBalancer.
@@ -47,7 +50,7 @@ func (s *Service) String() string { return s.Namespace + "/" + s.Name }
 // Ours says whether muster serves the Service. Without a class it is anybody's, so where
 // another controller assigns addresses too, muster takes only those of its own class.
 func (s *Service) Ours(onlyOwn bool) bool {
-	return s.Class == Class || s.Class == "" && !onlyOwn
+	return s.Class == LoadBalancerClass || s.Class == Class || s.Class == "" && !onlyOwn
 }
 
 // objectName is what a Service or a namespace can be called, in every release of

@@ -86,7 +86,7 @@ func (l *look) keep(s *Service, a netip.Addr) (other *Service, why string) {
 func (l *look) use(s *Service, a netip.Addr) {
 	w := l.wishes[s]
 	at, _ := w.slotOf(a)
-	if l.tenants[a] == nil && l.index.poolOf(a) != nil {
+	if l.tenants[a] == nil && l.index.routed(a) {
 		l.count[at.family]++
 	}
 	l.addTenant(l.tenants, s, a)

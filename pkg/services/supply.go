@@ -13,6 +13,8 @@ type supply struct {
 	ranges []netip.Prefix
 	err    error  // why there are no ranges
 	pools  string // the names of their pools, for events
+	// unrouted is the part that remains at the routers' prefix limit. It is nil if no range is in a BGP pool.
+	unrouted *supply
 
 	unscanned []netip.Prefix
 	at        netip.Addr   // the scan's position in unscanned[0]; invalid before it starts
@@ -29,6 +31,9 @@ func (l *look) supplyFor(w *wish, family int) *supply {
 			names = append(names, l.index.poolOf(r.Addr()).Name)
 		}
 		l.supplies[key] = &supply{ranges: ranges, err: err, pools: shortList(slices.Compact(names)), unscanned: ranges}
+		if others := slices.DeleteFunc(slices.Clone(ranges), func(r netip.Prefix) bool { return l.index.routed(r.Addr()) }); len(others) < len(ranges) {
+			l.supplies[key].unrouted = &supply{unscanned: others}
+		}
 	}
 	return l.supplies[key]
 }

@@ -188,8 +188,9 @@ func (a *Applier) currentSpec(ctx context.Context, db seam.Directory, expected *
 // these servers or nowhere, and the Services would stop responding.
 func (a *Applier) checkPools(ctx context.Context, was, is cluster.Network) (refused string, err error) {
 	builtin := was.BGP.Services == cluster.ServicesBuiltin || is.BGP.Services == cluster.ServicesBuiltin
-	disabled := is.BGP.Services == cluster.ServicesNone // no pools are allowed in that mode
-	if !builtin || disabled || reflect.DeepEqual(was.LoadBalancer.Pools, is.LoadBalancer.Pools) {
+	disabled := is.BGP.Services == cluster.ServicesNone // no BGP pools are allowed in that mode
+	onlyBGP := len(was.LoadBalancer.PoolsVia(cluster.ViaBGP)) == len(was.LoadBalancer.Pools)
+	if onlyBGP && (!builtin || disabled) || reflect.DeepEqual(was.LoadBalancer.Pools, is.LoadBalancer.Pools) {
 		return "", nil
 	}
 	stranded, err := a.assigner.Stranded(ctx, was, is)

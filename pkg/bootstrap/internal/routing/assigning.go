@@ -5,7 +5,6 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
-	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -18,7 +17,7 @@ type AddressAssigner struct {
 // Run assigns addresses until ctx is cancelled. It runs on every control plane, because any of them
 // may assign an address.
 func (a *AddressAssigner) Run(ctx context.Context) error {
-	if a.Cluster.Spec.Network.BGP.Services != cluster.ServicesBuiltin {
+	if !a.Cluster.Spec.Network.AssignsAddresses() {
 		return nil
 	}
 	a.assigner.Run(ctx, a.Self, func(now member.AssigningStatus) {

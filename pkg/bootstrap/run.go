@@ -49,6 +49,7 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return err
 	}
 	a.serving.Publish()
+	a.serving.PublishNodeAddresses()
 	if settled.Buried != "" {
 		return a.refuseToStart(ctx, settled.Buried)
 	}
@@ -186,7 +187,7 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	}
 	if err == nil {
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
-		work.Go(func() error { return a.routing.Assigner.Run(ctx) })
+		work.Go(func() error { return a.routing.Assigner.Run(ctx, a.serving.NodeAddresses()) })
 		work.Go(func() error { return a.serving.Run(ctx) })
 	}
 	return err

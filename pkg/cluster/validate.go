@@ -45,6 +45,7 @@ func (v *validator) validate(server bool) {
 	v.network()
 	v.kubeVIP()
 	v.services()
+	v.nodePools()
 	v.firewall()
 	v.ranges()
 	v.reachable()

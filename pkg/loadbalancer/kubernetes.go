@@ -131,18 +131,26 @@ func (k *Kubernetes) DeleteClaim(ctx context.Context, c services.Claim) (bool, e
 
 // WriteStatus writes the addresses of a Service.
 func (k *Kubernetes) WriteStatus(ctx context.Context, s *services.Service, addresses []netip.Addr) (bool, error) {
+	return k.writeStatus(ctx, s, addresses, services.NodePool{})
+}
+
+func (k *Kubernetes) writeStatus(ctx context.Context, s *services.Service, addresses []netip.Addr, pool services.NodePool) (bool, error) {
 	type entry struct {
 		IP     string `json:"ip"`
 		IPMode string `json:"ipMode"`
 	}
 	ingress := []entry{}
 	for _, a := range addresses {
-		ingress = append(ingress, entry{a.String(), "VIP"})
+		ingress = append(ingress, entry{a.String(), "VIP"}) // kube-proxy ignores an address with ipMode Proxy
+	}
+	status := map[string]any{"loadBalancer": map[string]any{"ingress": ingress}}
+	if pool != s.NodePool {
+		status["conditions"] = s.ConditionsFor(pool, k.Now())
 	}
 	at := namespaces.Object(s.Namespace).Object("services").Object(s.Name).Object("status")
 	return k.write(ctx, http.MethodPatch, at, map[string]any{
 		"metadata": objectMeta{ResourceVersion: s.Version},
-		"status":   map[string]any{"loadBalancer": map[string]any{"ingress": ingress}},
+		"status":   status,
 	}, nil)
 }
 

@@ -7,6 +7,7 @@
 package loadbalancer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,8 @@ type Assigner struct {
 	Rules   services.Rules
 	Now     func() time.Time
 	Log     *slog.Logger
+	// Nodes is required if a pool has `via: nodes`, and otherwise nil.
+	Nodes *Nodes
 
 	mu      sync.Mutex // the changes come from elsewhere
 	decider services.Assigner
@@ -73,18 +76,23 @@ func (a *Assigner) Run(ctx context.Context, report func(State)) {
 	following.Go(func() {
 		a.Cluster.Follow(ctx, func(all []services.Service) {
 			a.saw(all)
-			select {
-			case changes <- struct{}{}:
-			default:
-			}
+			signal(changes)
 		}, func(err error) { a.Log.Debug("watching Services", "error", err) })
 	})
+	looked := func() {}
+	if a.Nodes != nil {
+		following.Go(func() { a.Nodes.follow(ctx, changes) })
+		var stop func()
+		looked, stop = a.Nodes.watchBackends(ctx, changes)
+		defer stop()
+	}
 	said := ""
 	for ctx.Err() == nil {
 		waiting, again, err := a.Look(ctx)
 		if ctx.Err() != nil {
 			return
 		}
+		looked()
 		report(State{waiting, err})
 		if err != nil {
 			again = retry
@@ -125,8 +133,16 @@ func (a *Assigner) Look(ctx context.Context) (waiting int, again time.Duration, 
 	if err != nil {
 		return 0, 0, fmt.Errorf("reading Services: %w", err)
 	}
+	var topology services.Topology
+	var nodesErr error // does not hold up the other pools
+	if a.Nodes != nil {
+		topology, nodesErr = a.Nodes.view(all, a.Rules.OnlyOwn)
+		if err := a.Nodes.protect(ctx, a.Now(), a.Rules.Reserved); err != nil {
+			nodesErr = err
+		}
+	}
 	a.mu.Lock()
-	a.decider.Rules = a.Rules
+	a.decider.Rules, a.decider.Topology = a.Rules, topology
 	plan := a.decider.Next(a.Now(), claims, all)
 	a.mu.Unlock()
 	w := work{Assigner: a, versions: map[netip.Addr]string{}}
@@ -157,7 +173,7 @@ func (a *Assigner) Look(ctx context.Context) (waiting int, again time.Duration, 
 	if w.changed || len(plan.Rest)+len(plan.Release) > 0 { // a claim that changes tells nobody
 		again = gather + rand.N(gather)
 	}
-	return plan.Waiting, again, w.err
+	return plan.Waiting, again, cmp.Or(w.err, nodesErr)
 }
 
 // work is what one look led to.
@@ -205,10 +221,13 @@ func (w *work) give(ctx context.Context, g services.Gift) (bool, error) {
 	if g.Addresses == nil {
 		return true, nil
 	}
-	done, err := w.Cluster.WriteStatus(ctx, g.Service, g.Addresses)
+	done, err := w.writeStatus(ctx, g)
 	if err != nil || !done {
 		return done, err
 	}
+	w.mu.Lock()
+	w.decider.Written(g)
+	w.mu.Unlock()
 	w.Log.Info("assigned addresses to a Service", "service", g.Service.String(), "addresses", g.Addresses)
 	var texts []string
 	for _, a := range g.Addresses {
@@ -218,6 +237,13 @@ func (w *work) give(ctx context.Context, g services.Gift) (bool, error) {
 		w.tell(ctx, services.Note{Service: g.Service, Reason: services.AddressAssigned, Text: "assigned " + strings.Join(texts, " and ")})
 	}
 	return true, nil
+}
+
+func (w *work) writeStatus(ctx context.Context, g services.Gift) (bool, error) {
+	if g.NodePool != (services.NodePool{}) {
+		return w.Nodes.Kubernetes.writeStatus(ctx, g.Service, g.Addresses, g.NodePool)
+	}
+	return w.Cluster.WriteStatus(ctx, g.Service, g.Addresses)
 }
 
 // tell writes an event. Assigning does not depend on it: a namespace that is being deleted

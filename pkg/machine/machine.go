@@ -75,7 +75,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		TPM:          &tpmUnit{Challenger: tpm.NewChallenger(), units: units},
 		Addons:       addOns{list: c.Spec.Addons, spec: revised.all, revision: revised.running.Revision, kubernetes: k},
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},
-		Assigner:     newAssigner(c.Spec.Network, log),
+		Assigner:     newAssigner(c.Spec, log),
 		Speaker:      speaker{units: units, Client: announce.NewClient(layout.AnnounceSock), plan: layout.AnnouncePlan},
 		Health:       healthFor(c.Spec),
 		Clock:        clock{},

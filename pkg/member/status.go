@@ -41,6 +41,8 @@ type Status struct {
 	// MetadataAddresses are the server's addresses in its platform metadata. They are set only with
 	// serverTLSBootstrap, for the control planes that approve its serving certificate.
 	MetadataAddresses []netip.Addr `json:"metadataAddresses,omitempty"`
+	// NodeAddresses is set only if a pool has `via: nodes`.
+	NodeAddresses *NodeAddresses `json:"nodeAddresses,omitempty"`
 	// Assigning is there on control planes with network.bgp.services: builtin.
 	Assigning *AssigningStatus `json:"assigning,omitempty"`
 	// Upkeep is which Kubernetes it runs, and what it has to do in its turn.

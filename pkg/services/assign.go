@@ -42,6 +42,8 @@ type Gift struct {
 	Claims []Claim
 	// Addresses are to stand in its status; nil when they do.
 	Addresses []netip.Addr
+	// NodePool is set if Addresses are the nodes' own, which need no claims.
+	NodePool NodePool
 }
 
 // Note is for the people who look at a Service.
@@ -68,6 +70,8 @@ const (
 type Assigner struct {
 	Rules
 	Contest
+	Topology Topology
+	targets  map[string]target        // by UID
 	resting  map[netip.Addr]rested    // claims without holders
 	used     map[netip.Addr]time.Time // free addresses: until when they were not
 	occupied map[netip.Addr]time.Time // by objects that are no claims, when that was seen
@@ -97,6 +101,7 @@ func (a *Assigner) Next(now time.Time, claims []Claim, all []Service) Plan {
 		users: map[netip.Addr][]*Service{}, tenants: map[netip.Addr]*tenants{}, strangers: map[netip.Addr]*tenants{},
 		has: map[string]map[slot]netip.Addr{}, count: map[int]int{}, former: map[offer]netip.Addr{},
 		supplies: map[offer]*supply{}, shareable: map[offer]*shareable{}, lost: map[string]Note{},
+		nodePorts: map[nodePort]*Service{},
 	}
 	for _, c := range claims {
 		l.claims[c.Address] = c
@@ -106,15 +111,19 @@ func (a *Assigner) Next(now time.Time, claims []Claim, all []Service) Plan {
 	}
 	a.forget(now, l.claims)
 	l.settle(all)
+	l.settleNodePorts(all)
+	l.forgetTargets()
 	for _, s := range l.ours {
 		switch left, note := a.contested(now, s); {
+		case s.atNodes(): // its ports stay in effect, so it must stay under control
+			l.place(s)
 		case s.Deleting:
 		case left > 0:
 			l.plan.Notes = append(l.plan.Notes, note)
 			l.plan.Waiting++
 			l.again(left)
 		default:
-			l.serve(s)
+			l.place(s)
 		}
 	}
 	l.warn()
@@ -164,6 +173,7 @@ type look struct {
 	shareable map[offer]*shareable           // by sharing key
 	lost      map[string]Note                // by UID: why an address in its status stays with another
 	parted    []string                       // UIDs of these, and of those others
+	nodePorts map[nodePort]*Service
 	plan      Plan
 }
 
@@ -200,8 +210,15 @@ func (l *look) warn() {
 	}
 }
 
-// serve gives a Service what it lacks.
-func (l *look) serve(s *Service) {
+// choice is what the pools with their own addresses offer a Service.
+type choice struct {
+	wants   map[slot]netip.Addr
+	notes   []Note
+	waiting bool
+}
+
+// choose finds the addresses that a Service lacks, without taking them.
+func (l *look) choose(s *Service) choice {
 	has, w := l.has[s.UID], l.wishes[s]
 	wants, notes := maps.Clone(has), []Note(nil)
 	if w.err != nil {
@@ -241,14 +258,19 @@ func (l *look) serve(s *Service) {
 		notes = slices.DeleteFunc(notes, func(n Note) bool { return n.Reason == NoAddress })
 		complete = true
 	}
-	if !complete || len(notes) > 0 {
+	return choice{wants, notes, !complete || len(notes) > 0}
+}
+
+// serve gives a Service the addresses that were chosen for it.
+func (l *look) serve(s *Service, c choice) {
+	if c.waiting {
 		l.plan.Waiting++
 	}
 	if n, lost := l.lost[s.UID]; lost {
-		notes = append([]Note{n}, notes...)
+		l.plan.Notes = append(l.plan.Notes, n)
 	}
-	l.plan.Notes = append(l.plan.Notes, notes...)
-	l.give(s, wants)
+	l.plan.Notes = append(l.plan.Notes, c.notes...)
+	l.give(s, c.wants)
 }
 
 // foreign says what is wrong with an address that stands in the status and in no pool.
@@ -288,7 +310,7 @@ func (l *look) give(s *Service, wants map[slot]netip.Addr) {
 	inOrder := func(list []netip.Addr) []netip.Addr {
 		return slices.SortedFunc(slices.Values(list), netip.Addr.Compare)
 	}
-	if !slices.Equal(inOrder(addresses), inOrder(s.Addresses)) { // none, where another Service has the one that stands there
+	if s.atNodes() || !slices.Equal(inOrder(addresses), inOrder(s.Addresses)) { // none, where another Service has the one that stands there
 		g.Addresses = addresses
 	}
 	if g.Claims != nil || g.Addresses != nil {

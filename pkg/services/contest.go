@@ -30,6 +30,7 @@ type seen struct {
 	writer            string
 	addresses, former []netip.Addr
 	since             time.Time
+	atNodes           bool
 }
 
 type loss struct {
@@ -45,10 +46,11 @@ func (c *Contest) Saw(now time.Time, all []Service) {
 	for _, s := range all {
 		its := slices.DeleteFunc(c.losses[s.UID], func(l loss) bool { return now.Sub(l.at) > contestPause })
 		was := before[s.UID]
-		is := seen{s.Writer, s.Addresses, was.former, was.since}
+		is := seen{s.Writer, s.Addresses, was.former, was.since, s.atNodes()}
 		if !slices.Equal(was.addresses, s.Addresses) {
 			is.former, is.since = was.addresses, now
-			if was.writer == Writer && (s.Writer != Writer || len(was.former) > 0 && slices.Equal(was.former, s.Addresses)) {
+			// The nodes' addresses change back whenever a node or a pod recovers.
+			if !was.atNodes && !is.atNodes && was.writer == Writer && (s.Writer != Writer || len(was.former) > 0 && slices.Equal(was.former, s.Addresses)) {
 				its = append(its, loss{now, s.Writer})
 			}
 		}

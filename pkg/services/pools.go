@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -18,11 +19,19 @@ type Rules struct {
 	// included; 0 is any number.
 	Limit   int
 	Elastic []netip.Prefix
+	// Reserved are the ports that pools with `via: nodes` refuse.
+	Reserved []Reserved
 }
 
 // RulesOf reads them. The platform is the one that was found.
 func RulesOf(network cluster.Network, platform string) Rules {
 	r := Rules{Pools: network.LoadBalancer.Pools, OnlyOwn: network.LoadBalancer.Class == cluster.ClassOwn, Limit: network.BGP.PrefixLimit(platform)}
+	r.Pools = slices.Clone(r.Pools)
+	for i := range r.Pools {
+		if p := &r.Pools[i]; p.Via == cluster.ViaNodes {
+			p.Of = cmp.Or(p.Of, network.NodeAddress)
+		}
+	}
 	for _, e := range network.ElasticIPs {
 		r.Elastic = append(r.Elastic, e.Address)
 	}
@@ -32,8 +41,9 @@ func RulesOf(network cluster.Network, platform string) Rules {
 // AssignerRules returns the rules for the pools from which muster assigns addresses. If bgp.services names
 // another load balancer, Services without a class are left to it: it would overwrite muster's addresses.
 func AssignerRules(network cluster.Network, platform string) Rules {
+	network.LoadBalancer = network.Assigned()
 	r := RulesOf(network, platform)
-	r.Pools, r.Elastic = network.Assigned().Pools, network.ElasticIPsVia(cluster.ViaBGP)
+	r.Elastic = network.ElasticIPsVia(cluster.ViaBGP)
 	r.OnlyOwn = r.OnlyOwn || !slices.Contains([]string{"", cluster.ServicesNone, cluster.ServicesBuiltin}, network.BGP.Services)
 	return r
 }
@@ -45,7 +55,7 @@ func StrandedBy(was, is cluster.Network, all []Service) []string {
 	before := RulesOf(was, "")
 	builtin := was.BGP.Services == cluster.ServicesBuiltin || is.BGP.Services == cluster.ServicesBuiltin
 	if !builtin || is.BGP.Services == cluster.ServicesNone {
-		before.Pools = slices.DeleteFunc(slices.Clone(before.Pools), func(p cluster.Pool) bool { return p.Reached() == cluster.ViaBGP })
+		before.Pools = slices.DeleteFunc(before.Pools, func(p cluster.Pool) bool { return p.Reached() == cluster.ViaBGP })
 	}
 	return before.Stranded(RulesOf(is, ""), all)
 }
@@ -64,6 +74,9 @@ func (r Rules) PoolOf(a netip.Addr) *cluster.Pool {
 func (r Rules) Stranded(next Rules, all []Service) (texts []string) {
 	was, is := indexPools(r.Pools), indexPools(next.Pools)
 	for _, s := range all {
+		if s.Ours(r.OnlyOwn) && was.nodePool(s.NodePool) != nil && is.nodePool(s.NodePool) == nil {
+			texts = append(texts, fmt.Sprintf("%s (the nodes' addresses)", &s))
+		}
 		for _, a := range s.Addresses {
 			if s.Ours(r.OnlyOwn) && was.poolOf(a) != nil && is.poolOf(a) == nil {
 				texts = append(texts, fmt.Sprintf("%s (%s)", &s, a))
@@ -75,11 +88,12 @@ func (r Rules) Stranded(next Rules, all []Service) (texts []string) {
 
 // poolIndex finds pools by address, range or name without scanning all of them.
 type poolIndex struct {
-	pools   []cluster.Pool
-	byName  map[string]*cluster.Pool
-	byRange map[netip.Prefix]*cluster.Pool
-	ranges  []netip.Prefix // the keys of byRange, by first address
-	lengths []int          // the distinct prefix lengths of ranges
+	pools     []cluster.Pool
+	nodePools []*cluster.Pool // those with `via: nodes`
+	byName    map[string]*cluster.Pool
+	byRange   map[netip.Prefix]*cluster.Pool
+	ranges    []netip.Prefix // the keys of byRange, by first address
+	lengths   []int          // the distinct prefix lengths of ranges
 }
 
 func indexPools(pools []cluster.Pool) *poolIndex {
@@ -87,6 +101,9 @@ func indexPools(pools []cluster.Pool) *poolIndex {
 	for i := range pools {
 		p := &pools[i]
 		x.byName[strings.ToLower(p.Name)] = p
+		if p.Via == cluster.ViaNodes {
+			x.nodePools = append(x.nodePools, p)
+		}
 		for _, r := range p.Addresses {
 			if r = r.Masked(); x.byRange[r] == nil {
 				x.byRange[r], x.ranges = p, append(x.ranges, r)
@@ -173,15 +190,25 @@ func (x *poolIndex) eligible(w *wish, family int) (ranges []netip.Prefix, err er
 		}
 	}
 	var closed []string
-	for _, r := range all {
-		switch p := x.poolOf(r.Addr()); {
-		case familyOf(r.Addr()) != family:
+	open := func(p *cluster.Pool) bool {
+		switch {
 		case p.Retired:
 			closed = append(closed, p.Name+" is retired")
 		case p.Manual && !w.requestsPool(family):
 			closed = append(closed, p.Name+" is reserved for Services that request it with "+AnnotationPool)
 		default:
+			return true
+		}
+		return false
+	}
+	for _, r := range all {
+		if familyOf(r.Addr()) == family && open(x.poolOf(r.Addr())) {
 			ranges = append(ranges, r.Masked())
+		}
+	}
+	for _, p := range x.nodePools {
+		if !w.requestsPool(family) || p == x.byName[w.pool] {
+			open(p) // only for the message
 		}
 	}
 	switch {

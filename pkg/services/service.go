@@ -36,6 +36,8 @@ type Service struct {
 	Addresses                     []netip.Addr      // status.loadBalancer.ingress
 	Writer                        string            // who wrote Addresses, by metadata.managedFields
 	Deleting                      bool
+	Conditions                    []Condition
+	NodePool                      NodePool // zero unless Addresses are the nodes' own
 }
 
 // Port is one at which a Service answers.
@@ -91,6 +93,7 @@ type object struct {
 				IP string `json:"ip"`
 			} `json:"ingress"`
 		} `json:"loadBalancer"`
+		Conditions []Condition `json:"conditions"`
 	} `json:"status"`
 }
 
@@ -126,6 +129,7 @@ func (s *Service) UnmarshalJSON(b []byte) error {
 		Created: m.CreationTimestamp, Deleting: m.DeletionTimestamp != nil,
 		Class: spec.LoadBalancerClass, FamilyPolicy: spec.IPFamilyPolicy, Wanted: spec.LoadBalancerIP,
 		Local: spec.ExternalTrafficPolicy == "Local", HealthPort: spec.HealthCheckNodePort, Selector: spec.Selector,
+		Conditions: o.Status.Conditions, NodePool: nodePoolIn(o.Status.Conditions),
 	}
 	for _, family := range spec.IPFamilies {
 		switch family {

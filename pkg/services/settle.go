@@ -30,7 +30,7 @@ func (l *look) settle(all []Service) {
 	for _, held := range []bool{true, false} {
 		for _, s := range order {
 			for _, a := range s.Addresses {
-				if l.held[holding{a, s.UID}] != held || l.superseded(s, a) {
+				if s.atNodes() || l.held[holding{a, s.UID}] != held || l.superseded(s, a) {
 					continue
 				}
 				if other, why := l.keep(s, a); other != nil {
@@ -49,7 +49,7 @@ func (l *look) settle(all []Service) {
 			l.former[offer{l.claims[a].Parent, familyOf(a)}] = a
 		}
 		for _, uid := range l.claims[a].Holders {
-			if s := byUID[uid]; s != nil && !slices.Contains(s.Addresses, a) && !s.Deleting {
+			if s := byUID[uid]; s != nil && !slices.Contains(s.Addresses, a) && !s.Deleting && !s.atNodes() {
 				if w := l.wishes[s]; w.err == nil && l.allows(w, a) {
 					l.keep(s, a)
 				}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -16,11 +17,11 @@ type AddressAssigner struct {
 
 // Run assigns addresses until ctx is cancelled. It runs on every control plane, because any of them
 // may assign an address.
-func (a *AddressAssigner) Run(ctx context.Context) error {
+func (a *AddressAssigner) Run(ctx context.Context, addresses seam.NodeAddresses) error {
 	if !a.Cluster.Spec.Network.AssignsAddresses() {
 		return nil
 	}
-	a.assigner.Run(ctx, a.Self, func(now member.AssigningStatus) {
+	report := func(now member.AssigningStatus) {
 		a.Board.Update(func(s *member.Status) {
 			if now.IsFailing() {
 				now.Since = a.Now()
@@ -30,6 +31,11 @@ func (a *AddressAssigner) Run(ctx context.Context) error {
 			}
 			s.Assigning = &now
 		})
-	})
+	}
+	if nodes, ok := a.assigner.(seam.NodeAssigner); ok && len(a.Cluster.Spec.Network.LoadBalancer.PoolsVia(cluster.ViaNodes)) > 0 {
+		nodes.RunWithNodes(ctx, a.Self, addresses, report)
+	} else {
+		a.assigner.Run(ctx, a.Self, report)
+	}
 	return nil
 }

@@ -4,4 +4,6 @@
 //
 // Every control plane approves independently. A request that fails a check is never denied, so
 // that an operator or another approver can still approve it.
+//
+// The same checks decide which addresses of a node are used for pools with `via: nodes`.
 package servingcerts

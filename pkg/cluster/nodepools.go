@@ -34,10 +34,6 @@ func (v *validator) nodePools() {
 		v.warnf(via, "check that your replacement for kube-proxy handles load balancer addresses without assigning them to an interface",
 			"Services at the nodes' addresses rely on kube-proxy, which spec.kubernetes.skipPhases omits")
 	}
-	if s := v.Spec.Servers; s.Expect > 0 && s.Expect == s.ControlPlanes && s.Workloads != WorkloadsAll {
-		v.warnf(via, "set spec.servers.workloads: all", "Services will have no address until a worker joins: every server is a control plane, "+
-			"and muster skips control planes because kubeadm labels them node.kubernetes.io/exclude-from-external-load-balancers")
-	}
 }
 
 // nodePoolAddresses warns if spec.static lists all servers' addresses, and none is of the kind that a pool uses.

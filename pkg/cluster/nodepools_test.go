@@ -14,7 +14,6 @@ func TestNodePools(t *testing.T) {
 	runChecks(t,
 		inSpec("", pool(""), planes, all),
 		inSpec("", pool(", of: private"), planes, "controlPlanes: 1}"),
-		inSpec("warning "+at+".via: set spec.servers.workloads: all", pool("")),
 		inSpec("warning "+at+".of: use private", pool(", of: public"), planes, all),
 		inSpec("", pool(", of: public"), planes, all, "{address: 10.0.1.3/24}", "{address: 10.0.1.3/24}, {address: 147.75.40.9/31, public: true}"),
 	)

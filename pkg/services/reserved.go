@@ -70,7 +70,7 @@ func parsePortRange(text string) (first, last uint16, ok bool) {
 	if errFirst != nil || errLast != nil || b < a || b > 65535 {
 		return 0, 0, false
 	}
-	return uint16(a), uint16(b), true //nolint:gosec // both are at most 65535
+	return uint16(a), uint16(b), true
 }
 
 // reservedPort explains why a Service cannot use the nodes' addresses, or returns "".

@@ -42,6 +42,7 @@ const (
 	AgentStopped   Kind = "agent-stopped"
 	Directory      Kind = "directory"
 	Routers        Kind = "routers"
+	LinkAddresses  Kind = "link-addresses"
 	Firewall       Kind = "firewall"
 	Stuck          Kind = "stuck"
 )
@@ -92,13 +93,15 @@ func Of(servers []member.Status, listed bool) []Cause {
 	if !d.down {
 		d.checks(planes, "api-server")
 	}
-	d.checks(servers, "speaker")
+	d.checks(servers, "speaker", "link-unit")
 	d.routers(servers)
+	addresses := linkAddresses(servers)
 	if before := len(d.causes); !restoring && len(silent) < len(planes) {
 		if d.checks(planes, "directory"); !listed && len(d.causes) == before {
 			d.directory(planes, silent)
 		}
 	}
+	d.link(servers, addresses)
 	d.checks(servers, "default-route", "forwarding", "connection-table")
 	if !d.down {
 		d.checks(servers, "pod-network", "controller-manager", "scheduler")
@@ -108,6 +111,7 @@ func Of(servers []member.Status, listed bool) []Cause {
 	}
 	d.rest(servers)
 	d.quota(planes)
+	d.linkServices(servers, addresses)
 	return d.causes
 }
 
@@ -117,7 +121,7 @@ func Explains(causes []Cause, server string) bool {
 }
 
 // leavesRest are kinds that are about one part of a server, so its other faults are named, too.
-var leavesRest = []Kind{Routers, Directory, Firewall, "speaker", "controller-manager", "scheduler", "pod-dns", "dns", "metadata"}
+var leavesRest = []Kind{Routers, LinkAddresses, Directory, Firewall, "speaker", "link-unit", "controller-manager", "scheduler", "pod-dns", "dns", "metadata"}
 
 // add records a cause whose code is its kind.
 func (d *diagnosis) add(k Kind, about []member.Status, text string) {

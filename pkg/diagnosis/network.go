@@ -83,10 +83,14 @@ func (d *diagnosis) routers(servers []member.Status) {
 	}
 	slices.SortFunc(hit, func(a, b member.Status) int { return strings.Compare(a.Name, b.Name) })
 	hit = slices.CompactFunc(hit, func(a, b member.Status) bool { return a.Name == b.Name })
+	lost := "No Elastic IP or Service address is announced."
+	if slices.ContainsFunc(servers, usesLink) {
+		lost = "Only addresses with via: link are reachable."
+	}
 	switch found := fmt.Sprintf("since %s: %s.", moment(one.Since), one.Reason); {
 	case len(hit) == 0:
 	case len(up) == 0:
-		d.addCoded(Routers, codeAllRoutersDown, hit, fmt.Sprintf("All BGP sessions to all routers (%s) have been down %s No Elastic IP or Service address is announced. Pods keep running. Check the routers.", strings.Join(dead, ", "), found))
+		d.addCoded(Routers, codeAllRoutersDown, hit, fmt.Sprintf("All BGP sessions to all routers (%s) have been down %s %s Pods keep running. Check the routers.", strings.Join(dead, ", "), found, lost))
 	case len(dead) > 0:
 		d.addCoded(Routers, codeRouterDown, hit, fmt.Sprintf("All BGP sessions to router %s have been down %s The other routers are carrying the traffic. Check that router.", strings.Join(dead, ", "), found))
 	default:

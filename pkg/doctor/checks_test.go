@@ -167,6 +167,7 @@ func localRows() []row {
 	resolvConf := file(layout.KubeletData+"/config.yaml", "kind: KubeletConfiguration\nresolvConf: /run/resolv.conf\n")
 	coreDNSFailed := file("/var/log/pods/kube-system_coredns-5-a_1/coredns/3.log", "2026-12-26T05:09:52Z stderr F plugin/forward: no nameservers found\n")
 	return []row{
+		{"router-sessions", "skipped", "no BGP sessions", given(own(func(s *member.Status) { s.Network.Peers = nil }))},
 		{"cluster-file", "ok", "lab", nil},
 		{"cluster-file", "warn cluster-file", "not found", given(noClusterFile)},
 		{"metadata", "ok", "static metadata is available", nil},
@@ -310,7 +311,7 @@ func TestLocalChecks(t *testing.T) { runRows(t, localRows()) }
 
 func TestEveryCheckHasRows(t *testing.T) {
 	passes, fails := map[string]bool{}, map[string]bool{}
-	for _, r := range slices.Concat(localRows(), isolatedRows()) {
+	for _, r := range slices.Concat(localRows(), isolatedRows(), linkRows()) {
 		if r.result == "ok" {
 			passes[r.check] = true
 		} else if r.result != "skipped" {

@@ -71,7 +71,11 @@ func (s Server) speaker(ctx context.Context) member.Check {
 	if !s.Speaks {
 		return notChecked("this server does not run muster's BGP speaker")
 	}
-	return s.service(ctx, "the BGP speaker", layout.UnitAnnounce, "The server is not announcing any addresses.", "unix", s.path(layout.AnnounceSock), anyPage)
+	effect := "The server is not announcing any addresses."
+	if s.Cluster.Spec.Network.UsesLink() {
+		effect = "The server is not announcing any addresses over BGP."
+	}
+	return s.service(ctx, "the BGP speaker", layout.UnitAnnounce, effect, "unix", s.path(layout.AnnounceSock), anyPage)
 }
 
 func (s Server) containerd(ctx context.Context) member.Check {

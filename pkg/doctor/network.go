@@ -183,6 +183,9 @@ func (s Server) routerRoutes(context.Context) member.Check {
 
 func (s Server) routerSessions(ctx context.Context) member.Check {
 	return s.told(ctx, func(own member.Status, _ Told) member.Check {
+		if len(own.Network.Peers) == 0 {
+			return notChecked("this server has no BGP sessions")
+		}
 		for _, p := range own.Network.Peers {
 			if p.State != "established" {
 				return fail(`See docs/runbook.md, "The Elastic IP is unreachable".`, "the BGP session to %s is down: %s", p.Address, p.Reason)
@@ -304,7 +307,7 @@ func (s Server) endpoint(ctx context.Context) member.Check {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if dial(ctx, "tcp", at) != nil {
-		return fail("Pods keep running, but cannot be updated. Check that the routers accept and forward this address, or check your load balancer.", "the endpoint %s is unreachable", at)
+		return fail("Pods keep running, but cannot be updated. "+s.endpointRemedy(), "the endpoint %s is unreachable", at)
 	}
 	return ok("%s is reachable", at)
 }

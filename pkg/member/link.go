@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"net/netip"
 	"time"
 )
@@ -47,7 +48,13 @@ type LinkAddress struct {
 	Conflict string `json:"conflict,omitempty"`
 	// Moves is how often this server has taken the address since muster-link.service started.
 	Moves int `json:"moves,omitempty"`
+	// RecentMoves is how often this server has taken the address after a failure, within
+	// RecentMovesWindow. The agent sets it.
+	RecentMoves int `json:"recentMoves,omitempty"`
 }
+
+// RecentMovesWindow is the period that LinkAddress.RecentMoves covers.
+const RecentMovesWindow = 10 * time.Minute
 
 // LinkState is the relation between a server and an address with `via: link`.
 type LinkState string
@@ -73,3 +80,23 @@ const (
 	MoveHandover  MoveCause = "handover"  // the previous holder handed the address over for upkeep or shutdown
 	MoveBalance   MoveCause = "balance"   // the previous holder handed the address over to spread Services
 )
+
+// Explain describes the cause, given the name of the previous holder. It returns "" for an unknown cause.
+func (c MoveCause) Explain(former string) string {
+	former = cmp.Or(former, "the previous holder")
+	switch c {
+	case MoveFirst:
+		return "no previous holder"
+	case MoveAdopted:
+		return "kept when muster-link restarted"
+	case MoveSilent:
+		return former + " stopped responding"
+	case MoveUnhealthy:
+		return former + " failed a health check"
+	case MoveHandover:
+		return former + " handed it over for upkeep or shutdown"
+	case MoveBalance:
+		return former + " handed it over to spread Services"
+	}
+	return ""
+}

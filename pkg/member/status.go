@@ -149,7 +149,7 @@ type Decree struct {
 
 // NetworkStatus says what is announced from here, and who is let in.
 type NetworkStatus struct {
-	ElasticIPs []netip.Prefix `json:"elasticIPs,omitempty"` // on lo now
+	ElasticIPs []netip.Prefix `json:"elasticIPs,omitempty"` // on lo now, or held on the link
 	Peers      []PeerStatus   `json:"peers,omitempty"`
 	Firewall   FirewallStatus `json:"firewall,omitzero"`
 	// Services is there with network.bgp.services: builtin, on servers that have routers.

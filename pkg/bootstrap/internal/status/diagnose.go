@@ -45,7 +45,7 @@ func (m *Monitor) failedChecks(ctx context.Context, how seam.Asked) []member.Che
 func (m *Monitor) checkedStatus(ctx context.Context, interactive bool) member.Status {
 	failed := make(chan []member.Check, 1)
 	go func() { failed <- m.failedChecks(ctx, seam.Asked{Hurry: true, Person: interactive}) }()
-	if len(m.Board.Read().Network.Peers) > 0 {
+	if n := m.Board.Read().Network; len(n.Peers) > 0 || n.Link != nil {
 		brief, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 		defer cancel()
 		m.speaker.Refresh(brief)

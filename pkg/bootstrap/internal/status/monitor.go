@@ -72,7 +72,8 @@ func (m *Monitor) report(ctx context.Context, problem string) error {
 
 func (m *Monitor) suspectsProblem(ctx context.Context, missing bool) bool {
 	failed, own := m.failedChecks(ctx, seam.Asked{}), m.Board.Read()
-	return len(failed) > 0 || own.Phase != member.Ready || own.States().Restoring || m.status.system.FullDisk() != "" || missing ||
+	own.Network = m.status.link.complete(own.Network, m.Now())
+	return len(failed) > 0 || diagnosis.SuspectsLink(own) || own.Phase != member.Ready || own.States().Restoring || m.status.system.FullDisk() != "" || missing ||
 		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 

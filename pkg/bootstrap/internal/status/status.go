@@ -33,6 +33,7 @@ type Reporter struct {
 	system         seam.System
 	etcd           seam.EtcdData
 	origin         atomic.Pointer[string] // see SetOrigin
+	link           linkHistory
 }
 
 // SetOrigin records a note on how this instance was created, which status shows until the node is
@@ -49,6 +50,7 @@ func (r *Reporter) Status(ctx context.Context) member.Status {
 	if found, err := r.network.Addresses(); err == nil {
 		status.Network.ElasticIPs = found
 	}
+	status.Network = r.link.complete(status.Network, status.Time)
 	if status.Waiting == "" && status.Phase == member.RollCall {
 		status.Waiting = "the roll call"
 	}

@@ -35,6 +35,30 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: {summary: "No server has a BGP session with {{ $labels.router }}."}
+      - alert: MusterLinkAddressUnheld
+        expr: max by (job, address) (muster_link_elastic_ip_holder_known) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "No control plane holds {{ $labels.address }}. Run bootstrap status."}
+      - alert: MusterLinkServiceUnheld
+        expr: max by (job) (muster_link_service_addresses_unheld) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Some servers know no holder for the address of a Service. Run bootstrap status."}
+      - alert: MusterLinkAddressHeldTwice
+        expr: sum by (job, address) (muster_link_address_held) > 1
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "Several servers hold {{ $labels.address }}, so the network is dropping their broadcasts. Run bootstrap status."}
+      - alert: MusterLinkAddressConflict
+        expr: max by (job, address) (muster_link_address_conflict) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "Another host is answering for {{ $labels.address }}. Run bootstrap status for its MAC address."}
+      - alert: MusterLinkAddressFlapping
+        expr: sum by (job, address) (muster_link_address_recent_failovers) >= 4
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.address }} keeps moving between servers. Run bootstrap status."}
       - alert: MusterCertificateEnds
         expr: muster_certificate_expiry_timestamp_seconds - time() < 21 * 86400
         for: 1h

@@ -82,9 +82,12 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	})
 	write("spec_revision", "Active spec revision on this server.", one(s.Spec.Revision))
 	write("bgp_session_up", "Whether the BGP session to a router is established.", sessions)
-	write("elastic_ip_held", "Elastic IPs assigned to this server's loopback interface.", held)
+	write("elastic_ip_held", "Elastic IPs that this server holds, on its loopback interface or on the link.", held)
 	if v := s.Network.Services; v != nil {
 		write("service_addresses_announced", "Number of Service addresses that this server announces.", one(v.Announced))
+	}
+	if l := s.Network.Link; l != nil {
+		writeLink(write, *l)
 	}
 	write("certificate_expiry_timestamp_seconds", "Earliest expiry time of this server's Kubernetes certificates.", moment(s.Certificates.End))
 	write("ca_expiry_timestamp_seconds", "Earliest expiry time of the Kubernetes CAs.", moment(s.Certificates.CAEnd))
@@ -101,4 +104,38 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	write("repairs_total", "Number of times the agent created a missing route, address, firewall table or node, including the initial setup.", counted["repairs"])
 	write("refusals_total", "Number of enrolments rejected for a key mismatch, and of join requests held for approval.", counted["refusals"])
 	return b.String()
+}
+
+// writeLink keeps the number of series linear in servers and Services: only the holder exports
+// series for the address of a Service.
+func writeLink(write func(name, help string, values series), l member.LinkStatus) {
+	carrier, held, since, moves, recent, conflicts, known, unheld := series{}, series{}, series{}, series{}, series{}, series{}, series{}, 0
+	for _, i := range l.Interfaces {
+		carrier[labels("interface", i.Name)] = is(i.Carrier)
+	}
+	for _, a := range l.Addresses {
+		holds, address := a.State == member.LinkHeld, a.Address.String()
+		if a.Service != "" && !holds {
+			unheld += int(is(a.Holder == ""))
+			continue
+		}
+		if a.Service == "" {
+			known[labels("address", address)] = is(holds || a.Holder != "")
+		}
+		key := labels("address", address, "service", a.Service)
+		held[key], moves[key], recent[key] = is(holds), int64(a.Moves), int64(a.RecentMoves)
+		conflicts[key] = is(a.Conflict != "" || a.State == member.LinkBlocked)
+		if holds && !a.Since.IsZero() {
+			since[labels("address", address, "service", a.Service, "cause", string(a.Cause))] = a.Since.Unix()
+		}
+	}
+	write("link_up", "Whether muster-link.service is responding.", one(is(l.Problem == "")))
+	write("link_carrier", "Whether an interface that carries link addresses has a carrier.", carrier)
+	write("link_address_held", "Whether this server holds a link address. The service label is empty for an Elastic IP.", held)
+	write("link_address_held_timestamp_seconds", "Time when this server took a link address, by cause.", since)
+	write("link_address_moves_total", "Number of times this server took a link address since muster-link.service started.", moves)
+	write("link_address_recent_failovers", "Number of times this server took a link address after a failure in the last ten minutes.", recent)
+	write("link_address_conflict", "Whether a host that sends no beats is answering for a link address.", conflicts)
+	write("link_elastic_ip_holder_known", "Whether this server knows a holder for an Elastic IP on the link.", known)
+	write("link_service_addresses_unheld", "Number of Service addresses for which this server knows no holder.", one(unheld))
 }

@@ -29,6 +29,11 @@ func example() string {
 		Peers: []member.PeerStatus{{Address: netip.MustParseAddr("169.254.255.1"), State: "established"}, {Address: netip.MustParseAddr("169.254.255.2")}},
 	}
 	s.Health, s.Certificates.End, s.Snapshots.Newest.Time = &member.Health{Failed: []member.Check{{Name: "kubelet"}}}, day.AddDate(1, 0, 0), day
+	s.Network.Link = &member.LinkStatus{Interfaces: []member.LinkInterface{{Name: "bond0", Carrier: true}}, Addresses: []member.LinkAddress{
+		{Address: netip.MustParseAddr("192.168.1.50"), State: member.LinkBlocked, Moves: 1},
+		{Address: netip.MustParseAddr("192.168.1.200"), Service: "shop/web", State: member.LinkHeld, Since: day, Cause: member.MoveSilent, Moves: 3, RecentMoves: 2},
+		{Address: netip.MustParseAddr("192.168.1.201"), Service: "shop/db", State: member.LinkUnfit},
+	}}
 	s.Drain.Since = day
 	s.Snapshots.UploadFailingSince = day
 	s.Health.Etcd = &member.EtcdStatus{Size: 900 << 20, SizeInUse: 600 << 20, Quota: 2 << 30}

@@ -66,6 +66,7 @@ func (r Report) HTML() string {
 		p.add(`<p class="cause ok">No problems detected.</p>`)
 	}
 	r.rack(&p)
+	r.link(&p)
 	r.facts(&p)
 	p.add(`<h2>Timeline</h2>`)
 	for _, e := range slices.Backward(r.Episodes[max(len(r.Episodes)-3, 0):]) {
@@ -108,6 +109,39 @@ func (r Report) rack(p *page) {
 		p.add(`</div><span class="state">%s</span></div>`, s.Condition())
 	}
 	p.add(`</div>`)
+}
+
+// link lists the addresses with `via: link`: Elastic IPs, addresses without exactly one holder, and
+// then those that moved last.
+func (r Report) link(p *page) {
+	const most = 20
+	all := diagnosis.Holdings(r.Servers)
+	if len(all) == 0 {
+		return
+	}
+	rank := func(h diagnosis.Holding) int {
+		switch {
+		case h.Service == "":
+			return 0
+		case len(h.Holders) != 1:
+			return 1
+		}
+		return 2
+	}
+	slices.SortStableFunc(all, func(a, b diagnosis.Holding) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a.For, b.For)) })
+	p.add(`<h2>Addresses on the link</h2><table>`)
+	for _, h := range all[:min(most, len(all))] {
+		p.add(`<tr class="%s"><th>%s <small>%s</small></th>`, state(len(h.Holders) == 1), h.Address, cmp.Or(h.Service, "Elastic IP"))
+		p.add(`<td><span class="state">%s</span>`, cmp.Or(strings.Join(h.Holders[:min(3, len(h.Holders))], ", "), "no holder"))
+		if !h.Since.IsZero() {
+			p.add(`<small>since %s</small>`, h.Since.UTC().Format("2006-01-02 15:04:05 UTC"))
+		}
+		p.add(`<div>%s</div></td></tr>`, h.Why())
+	}
+	p.add(`</table>`)
+	if len(all) > most {
+		p.add(`<p class="dim">%s of %s addresses are shown. Run bootstrap status --wide to list all.</p>`, most, len(all))
+	}
 }
 
 // facts says each once, and names the servers only where they differ.

@@ -83,3 +83,23 @@ func TestInChromium(t *testing.T) {
 		}
 	}
 }
+
+func TestLinkAddresses(t *testing.T) {
+	r := rackOf(3)
+	if strings.Contains(r.HTML(), "on the link") {
+		t.Error("a cluster without link addresses has a section for them")
+	}
+	l := &member.LinkStatus{}
+	for i := range 200 {
+		l.Addresses = append(l.Addresses, member.LinkAddress{Address: netip.AddrFrom4([4]byte{10, 0, 1, byte(i)}), Service: "shop/web", State: member.LinkHeld, Since: r.Time.Add(-time.Hour)})
+	}
+	l.Addresses[150].Since, l.Addresses[150].Cause, l.Addresses[150].Former = r.Time, member.MoveSilent, "<w2>"
+	l.Addresses[199].State = member.LinkUnfit
+	r.Servers[0].Network.Link = l
+	page := r.HTML()
+	for _, want := range []string{"10.0.1.150", "since 2027-01-03 02:10:00 UTC", "&lt;w2&gt; stopped responding", "10.0.1.199", "no holder", "20 of 200 addresses"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+}

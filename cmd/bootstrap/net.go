@@ -45,11 +45,18 @@ own routers, such as the gateway of its /31, the objects apply only to this node
 run the command on every server that announces Services and apply each result. With the static
 platform, the cluster file describes all servers, so one run is enough.
 
+With --kube-vip, the command instead prints a static pod with which kube-vip holds an endpoint
+with via: link, for use after you remove muster. Save the output on each control plane. Stop
+muster and muster-link on all of them, then move each file to /etc/kubernetes/manifests. The
+endpoint is unreachable until the first pod has started. The pod does not serve Services.
+
 Usage: bootstrap net render [--with-secrets]
+       bootstrap net render --kube-vip
 
 Examples:
   bootstrap net render                    # omit Secrets
   bootstrap net render --with-secrets | kubectl --kubeconfig /etc/kubernetes/admin.conf apply --server-side -f -
+  bootstrap net render --kube-vip > /root/kube-vip.yaml
 
 Exit codes: 0 success, 64 usage error, 65 invalid stored metadata, 69 no metadata stored yet,
 77 not root, 78 invalid or unsuitable cluster file or metadata.
@@ -57,15 +64,19 @@ Exit codes: 0 success, 64 usage error, 65 invalid stored metadata, 69 no metadat
 
 var netRenderCommand = cli.Command{
 	Name: "render", Help: netRenderHelp,
-	Summary: "print BGP configuration for MetalLB, Calico or Cilium",
+	Summary: "print configuration for MetalLB, Calico, Cilium or kube-vip",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		config := set.String("config", layout.ClusterFile, "this server's cluster `file`")
 		stored := set.String("device", layout.Device, "the metadata `file` stored by the agent")
 		secrets := set.Bool("with-secrets", false, "include the Secrets that contain BGP passwords")
+		kubeVIP := set.Bool("kube-vip", false, "print kube-vip's static pod for an endpoint with via: link")
 		return func(_ context.Context, s cli.Streams, _ []string) error {
 			c, err := readEffective(*config)
 			if err != nil {
 				return err
+			}
+			if *kubeVIP {
+				return renderKubeVIP(s.Out, c.Spec)
 			}
 			servers, err := describedServers(c, *stored)
 			if err != nil {
@@ -93,6 +104,18 @@ var netRenderCommand = cli.Command{
 			return err
 		}
 	},
+}
+
+func renderKubeVIP(w io.Writer, spec cluster.Spec) error {
+	pod, err := speakers.KubeVIPARP(spec, machine.InterfaceOnSubnet)
+	if err != nil {
+		return cli.Exit(cli.Config, err)
+	}
+	out, err := speakers.Marshal([]speakers.Document{pod})
+	if err == nil {
+		_, err = w.Write(out)
+	}
+	return err
 }
 
 // describedServers are the servers whose metadata is at hand: all that the cluster

@@ -20,7 +20,8 @@ import (
 const netStatusHelp = `bootstrap net status compares this server's network configuration with the desired state: the
 Elastic IPs on lo, the routes to the top-of-rack routers, and the firewall. It also shows the
 state of each BGP session. For each Service address, it shows whether this server announces the
-address, or the reason why it does not.
+address, or the reason why it does not. For each address with via: link, it shows which server
+holds the address, since when, and why this server took it or cannot take it.
 
 The desired state depends on the cluster file, the stored metadata and the readiness of the
 local API server. The command does not require the agent.
@@ -75,11 +76,12 @@ func (v *netView) look(ctx context.Context, stderr io.Writer) (machine.NetworkRe
 
 var netStatusCommand = cli.Command{
 	Name: "status", Help: netStatusHelp,
-	Summary: "show addresses, routes, firewall and BGP sessions",
+	Summary: "show addresses, routes, firewall, BGP sessions and link addresses",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		var v netView
 		v.flags(set)
 		set.StringVar(&v.Speaker, "speaker", layout.AnnounceSock, "the `path` of the speaker's socket")
+		set.StringVar(&v.Link, "link", layout.LinkSock, "the `path` of muster-link's socket")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			report, err := v.look(ctx, s.Err)
 			switch {
@@ -137,6 +139,7 @@ func writeNetwork(w io.Writer, r machine.NetworkReport, now time.Time) error {
 		}
 	}
 	writeServices(table, r.Services, now)
+	writeLinkAddresses(table, r.Link, now)
 	if err := table.Flush(); err != nil {
 		return err
 	}
@@ -149,6 +152,7 @@ func writeNetwork(w io.Writer, r machine.NetworkReport, now time.Time) error {
 	if r.APIServer != nil && r.APIServer.Text != "" && !r.ServicesOnly {
 		fmt.Fprintf(w, "API server: %s\n", oneLine(r.APIServer.Text))
 	}
+	writeLinkInterfaces(w, r.Link)
 	if r.SpeakerProblem != "" {
 		fmt.Fprintf(w, "speaker: %s\n", oneLine(r.SpeakerProblem))
 	}

@@ -23,14 +23,15 @@ While the cluster is forming, the DECREE and VOTES columns show the election of 
 plane. Once the cluster has formed, the first line is a summary, or the most urgent problem,
 prefixed with PROBLEM. The table then shows each server's Kubernetes version, Elastic IPs and
 earliest certificate expiry. Addresses are included if the table fits in 100 characters per line.
-Further problems and details follow the table.
+Further problems and details follow the table, including which server holds each address with
+via: link, since when, and why it moved.
 
 Usage: bootstrap status [-o table|json] [--wide]
        bootstrap status --watch [--timeout TIME]
 
 Examples:
   bootstrap status                       # show the state of all servers
-  bootstrap status --wide                # show all columns
+  bootstrap status --wide                # show all columns and link addresses
   bootstrap status -o json | jq '.servers[] | select(.phase != "ready")'
   bootstrap status --watch               # refresh an 80x24 view until Ctrl-C
   bootstrap status --watch --timeout 10m # wait until the cluster is healthy
@@ -44,7 +45,9 @@ muster), 77 not root.
 type serverList struct {
 	Version int               `json:"version"`
 	Causes  []diagnosis.Cause `json:"causes,omitempty"`
-	Servers []member.Status   `json:"servers"`
+	// Link is derived from Servers by readStatus, so that it does not depend on the agent's release.
+	Link    []diagnosis.Holding `json:"link,omitempty"`
+	Servers []member.Status     `json:"servers"`
 }
 
 var statusCommand = cli.Command{
@@ -81,6 +84,7 @@ func readStatus(ctx context.Context, socket string) (serverList, error) {
 	if err == nil {
 		err = sameVersion("status", list.Version, statusVersion)
 	}
+	list.Link = diagnosis.Holdings(list.Servers)
 	return list, err
 }
 
@@ -102,6 +106,7 @@ func writeStatus(w io.Writer, list serverList, wide bool) error {
 	if line := servicesLine(list.Servers); line != "" {
 		fmt.Fprintln(w, line)
 	}
+	writeLink(text, diagnosis.Holdings(list.Servers), wide)
 	writeClusterUpkeep(text, list.Servers)
 	writeDoor(text, list.Servers)
 	for _, s := range list.Servers {
@@ -176,6 +181,9 @@ func writeRemarks(w io.Writer, s member.Status) {
 	if a := s.Assigning; a != nil && a.IsFailing() && !explained {
 		fmt.Fprintf(w, "%s: Service address assignment has been failing for %s: %s\n", name, s.Time.Sub(a.Since).Truncate(time.Second), oneLine(a.Problem))
 	}
+	if l := s.Network.Link; l != nil && l.Problem != "" {
+		fmt.Fprintf(w, "%s: link: %s\n", name, oneLine(l.Problem))
+	}
 	if s.Network.OldSpeaker {
 		fmt.Fprintf(w, "%s: the BGP speaker is older than the agent and is not announcing Services; speakers are restarted automatically, one server at a time\n", name)
 	}
@@ -197,7 +205,7 @@ func servicesLine(all []member.Status) string {
 			if known == nil || !known.LostSince.IsZero() {
 				known = v
 			}
-			if v.Announced > 0 {
+			if v.Announced > 0 || holdsService(s) {
 				from++
 			}
 		} else if s.Inst != "" && s.Time.IsZero() {

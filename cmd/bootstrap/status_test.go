@@ -115,6 +115,7 @@ func situations() map[string][]member.Status {
 		},
 	}
 	return map[string][]member.Status{
+		"link": onLink(),
 		"open": {open}, "closing": {closing, serverStatus("cp2", "10.99.14.11", member.ControlPlane, member.Ready, time.Hour, later)},
 		"identity": {clone, full}, "spared": {spared},
 		"forming": {cp1, early}, "joining": {leader, joiner, off}, "ready": {ready, worker}, "nobody": nil,

@@ -44,7 +44,8 @@ func (l serverList) summary() string {
 
 // needsAttention covers faults that leave a server ready, and that diagnosis does not report.
 func needsAttention(s member.Status) bool {
-	return s.HasAgent() && (s.Problem != "" || s.Upkeep.State == member.UpkeepRolledBack || !s.Drain.Since.IsZero())
+	linkDown := s.Network.Link != nil && s.Network.Link.Problem != ""
+	return s.HasAgent() && (s.Problem != "" || linkDown || s.Upkeep.State == member.UpkeepRolledBack || !s.Drain.Since.IsZero())
 }
 
 // nameStates lists the first few servers, each with its state and how long it has been in it.

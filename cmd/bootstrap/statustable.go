@@ -41,7 +41,7 @@ func writeTable(w io.Writer, list serverList, wide bool) error {
 			{"DECREE", election, func(s member.Status) string { return decree(s.Decree) }},
 			{"VOTES", election, func(s member.Status) string { return votes(s.Decree) }},
 			{"VERSION", operation, func(s member.Status) string { return s.Upkeep.Kubelet }},
-			{"ELASTIC IP", operation, elasticIPs},
+			{"ELASTIC IP", wide || formed && slices.ContainsFunc(list.Servers, mayHoldElasticIP), elasticIPs},
 			{"CERTS EXPIRE", operation, certificateExpiry},
 			{"SPEC", applied, activeRevision},
 		})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
+	"github.com/mustermetal/muster/pkg/diagnosis"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine"
 	"github.com/mustermetal/muster/pkg/support"
@@ -79,7 +80,7 @@ func collect(ctx context.Context, s cli.Streams, others bool) (support.Files, er
 	if r, err := readReport(ctx, layout.Socket); err != nil {
 		files["status.txt"] = []byte(err.Error() + "\n")
 	} else {
-		files["status.json"], _ = json.MarshalIndent(serverList{statusVersion, r.Causes, r.Servers}, "", " ")
+		files["status.json"], _ = json.MarshalIndent(serverList{Version: statusVersion, Causes: r.Causes, Link: diagnosis.Holdings(r.Servers), Servers: r.Servers}, "", " ")
 		files["report.html"] = []byte(r.HTML())
 	}
 	all, host := support.Files{}, "this-server"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
@@ -13,7 +14,9 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/firewall"
+	"github.com/mustermetal/muster/pkg/internal/link"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -34,6 +37,8 @@ type NetworkReport struct {
 	SpeakerProblem string `json:"speakerProblem,omitempty"`
 	// Services are the addresses of Services that this server may announce.
 	Services []NetworkService `json:"services,omitempty"`
+	// Link is what muster-link.service reports, or why it does not respond although it should run.
+	Link *member.LinkStatus `json:"link,omitempty"`
 	// ServicesOnly says that the speaker has neither an API server to watch nor Elastic IPs,
 	// as on workers.
 	ServicesOnly bool `json:"-"`
@@ -99,6 +104,7 @@ type NetworkFiles struct {
 	State    string // lists our IPv6 addresses
 	Firewall string // tells how the firewall's table looked when it was right
 	Speaker  string // the speaker's socket; "" asks nobody
+	Link     string // the socket of muster-link.service; "" skips it
 }
 
 // LookAtNetwork compares the kernel with what the cluster file and the metadata ask for.
@@ -106,7 +112,8 @@ func LookAtNetwork(ctx context.Context, files NetworkFiles, c cluster.Cluster, d
 	r, builtin := network.New(files.State, log), false // whether our speaker should run here
 	planned, noPlan := announce.ReadPlan(layout.AnnouncePlan)
 	report := NetworkReport{Version: networkReportVersion, ServicesOnly: noPlan == nil && planned.HealthURL == ""}
-	r.Reject(plan.StraysFor(c.Spec, d, planned.Services))
+	onLink, noLinkPlan := link.ReadPlan(layout.LinkPlan)
+	r.Reject(plan.StraysFor(c.Spec, d, slices.Concat(planned.Services, onLink.Services)))
 	want, ips := plan.NetworkFor(d, nil, false), plan.ControlPlaneIPs(c.Spec)
 	var err error
 	if len(ips) > 0 {
@@ -132,7 +139,41 @@ func LookAtNetwork(ctx context.Context, files NetworkFiles, c cluster.Cluster, d
 	if files.Speaker != "" {
 		report.askSpeaker(ctx, files.Speaker, builtin, planned.Services)
 	}
+	if files.Link != "" {
+		report.Link = askLink(ctx, files.Link, !errors.Is(noLinkPlan, link.ErrNoPlan))
+	}
 	return report, nil
+}
+
+// askLink returns nil if muster-link.service does not respond and is not expected to run.
+func askLink(ctx context.Context, socket string, expected bool) *member.LinkStatus {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	status, err := link.NewClient(socket).Status(ctx)
+	if err != nil {
+		if !expected {
+			return nil
+		}
+		status.Problem = err.Error()
+	}
+	return &status
+}
+
+// InterfaceOnSubnet returns the name of the interface whose subnet contains the address.
+func InterfaceOnSubnet(address netip.Addr) (string, error) {
+	all, err := net.Interfaces()
+	if err != nil {
+		return "", fmt.Errorf("listing network interfaces: %w", err)
+	}
+	for _, i := range all {
+		addresses, _ := i.Addrs() // the interface may have been removed
+		for _, a := range addresses {
+			if p, err := netip.ParsePrefix(a.String()); err == nil && !p.IsSingleIP() && p.Contains(address) {
+				return i.Name, nil
+			}
+		}
+	}
+	return "", fmt.Errorf("no interface of this server is on the subnet of %s: set spec.network.link.interface", address)
 }
 
 // shouldSpeak says whether the speaker has something to do here, by the plan that the agent

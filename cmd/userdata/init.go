@@ -20,7 +20,7 @@ import (
 )
 
 var initCommand = cli.Command{
-	Name: "init", Args: "NAME [--inventory FILE] [--platform NAME] [--ssh-key FILE] [--serve ADDR:PORT] [--endpoint HOST:PORT] [...]", Words: cli.Any,
+	Name: "init", Args: "NAME [--inventory FILE] [--vip ADDRESS] [--pool FIRST-LAST] [--platform NAME] [--ssh-key FILE] [...]", Words: cli.Any,
 	Summary: "create a commented cluster file and a secret",
 	Help: `Creates three files. cluster.yaml is a commented cluster file with a new random ID.
 NAME.secret (0600) contains the secret that servers use to form the cluster.
@@ -34,14 +34,20 @@ are chosen to avoid the servers' networks. The mac and role columns are optional
   cp1,10.20.0.11/24,52:54:00:12:34:01,control-plane
   w1,10.20.0.21/24,52:54:00:12:34:02,worker
 
-With --platform, cluster.yaml includes the settings for that platform. Without either
-flag, it describes a rack with Packet metadata and BGP. Lines that you must edit are
-marked CHANGE. Multiple control planes need a shared API server address (see --endpoint).
+If the servers share a subnet, --vip gives the API server an address that moves between
+the control planes, and --pool provides addresses for LoadBalancer Services. Without --vip
+or --endpoint, servers reach the API server by a cluster-local name. If the inventory has
+only public addresses, the firewall admits only members, and pod traffic is encrypted.
+
+With --platform, cluster.yaml includes the settings for that platform. Without any of these
+flags, it describes a rack with Packet metadata and BGP. Lines that you must edit are
+marked CHANGE.
 
 Examples:
+  userdata init lab --inventory servers.csv --vip 10.20.0.50 --pool 10.20.0.200-10.20.0.220
   userdata init lab --inventory servers.csv --ssh-key ~/.ssh/id_ed25519.pub --serve 10.20.0.5:8080
   userdata init prod --platform openstack --servers 9 --endpoint api.example.net:6443
-  userdata init solo --platform nocloud --servers 1 --dir clusters/solo
+  userdata init solo --platform nocloud --servers 1 --pool nodes --dir clusters/solo
   userdata init k8s-bgp
 
 Exit codes: 0 success, 1 a file cannot be written, 64 usage error, 65 a file already exists,
@@ -120,12 +126,18 @@ func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 		if p.Severity != cluster.SeverityError {
 			continue
 		}
-		cause, code := p.Path, cli.Usage
+		cause, code, hint := p.Path, cli.Usage, p.Hint
 		switch {
 		case p.Path == "metadata.name":
 			return c, badName
 		case strings.HasPrefix(p.Path, "spec.servers."):
 			cause = fmt.Sprintf("--servers %d --control-planes %d", c.Spec.Servers.Expect, c.Spec.Servers.ControlPlanes)
+		case len(o.VIPs) > 0 && (strings.HasPrefix(p.Path, "spec.kubernetes.endpoint") || strings.HasPrefix(p.Path, "spec.network.elasticIPs")):
+			cause, hint = "--vip", "choose an unused address in a subnet that all servers share"
+		case strings.HasPrefix(p.Path, "spec.network.loadBalancer"):
+			if cause = "--pool"; !strings.HasPrefix(hint, "use ") { // the other hints are edits of the file
+				hint = "choose unused addresses in a subnet that all servers share"
+			}
 		case strings.HasPrefix(p.Path, "spec.kubernetes.endpoint"):
 			cause = "--endpoint"
 		case strings.HasPrefix(p.Path, "spec.artifacts.mirrors"):
@@ -134,8 +146,11 @@ func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 			cause = "--ssh-key"
 		case strings.HasPrefix(p.Path, "spec.static") && o.Inventory != nil:
 			cause, code = inventoryRow(p.Path, c.Spec, o), cli.Data
+			if len(c.Spec.Kubernetes.Families()) > 1 && strings.Contains(hint, "podSubnets") {
+				hint = "add such an address to the inventory, or omit the --pool in that address family"
+			}
 		}
-		return c, cli.Exit(code, fmt.Errorf("%s: %s (%s)", cause, p.Message, p.Hint))
+		return c, cli.Exit(code, fmt.Errorf("%s: %s (%s)", cause, p.Message, hint))
 	}
 	return c, nil
 }
@@ -159,8 +174,6 @@ func remainingEdits(file scaffold.File, spec cluster.Spec) string {
 		return fmt.Sprintf("%s, %s; no edits are needed", count(spec.Servers.Expect, "server"), count(spec.Servers.ControlPlanes, "control plane"))
 	case n > 1:
 		return "change the lines marked CHANGE"
-	case file.NeedsEndpoint:
-		return fmt.Sprintf("change the line marked CHANGE: %d control planes need a load balancer as their endpoint (--endpoint HOST:PORT)", spec.Servers.ControlPlanes)
 	}
 	return "change the line marked CHANGE"
 }
@@ -171,8 +184,11 @@ var unquotedPath = regexp.MustCompile(`^[\w./+:@-]+$`)
 // nextSteps lists the commands that lead from the new file to booting servers.
 func nextSteps(dir string, o scaffold.Options, spec cluster.Spec) string {
 	var text strings.Builder
-	if o.Platform == "" && o.Inventory == nil {
+	if o.Platform == "" && spec.Platform == cluster.PlatformPacket {
 		text.WriteString("The file describes a rack with Packet metadata and BGP. For other sites, use --inventory or --platform.\n")
+	}
+	if spec.Kubernetes.Endpoint.Local && spec.Servers.ControlPlanes > 1 && spec.Network.NodeAddress != cluster.AddressPublic {
+		text.WriteString("The endpoint is a cluster-local name. To give clients outside the cluster one address that fails over, use --vip; see docs/network.md.\n")
 	}
 	if len(o.SSHKeys) == 0 {
 		text.WriteString("No SSH key was added. Unless your image or provider installs one, set spec.ssh.authorizedKeys (--ssh-key).\n")

@@ -27,11 +27,25 @@ func siteFlags(set *flag.FlagSet) func(cli.Streams) (scaffold.Options, error) {
 	var o scaffold.Options
 	var keyFiles []string
 	inventoryFile := set.String("inventory", "", "a CSV `file` with the name, address, MAC address and role of each server")
-	set.StringVar(&o.Platform, "platform", "", "the `name` of the servers' metadata source, such as nocloud or ec2 (default: static with --inventory, otherwise packet)")
+	set.StringVar(&o.Platform, "platform", "", "the `name` of the servers' metadata source, such as nocloud or ec2 (default: static with --inventory, auto with --vip or --pool, otherwise packet)")
 	set.IntVar(&o.Servers, "servers", 0, "the number `N` of servers that will boot with the user-data, including workers (default: from the inventory, or 5)")
 	set.IntVar(&o.ControlPlanes, "control-planes", 0, "the number `K` of control planes among those servers (default: from the inventory, or 3; 1 for fewer than 3 servers)")
 	set.StringVar(&o.Serve, "serve", "", "the `ADDR:PORT` at which booting servers can reach userdata serve")
 	set.StringVar(&o.Endpoint, "endpoint", "", "the `HOST:PORT` of your load balancer for the API server")
+	set.Func("vip", "an unused `ADDRESS` in the servers' subnet for the API server, which the control planes share; can be repeated, and the first is the endpoint", func(text string) error {
+		a, err := scaffold.ParseVIP(text)
+		o.VIPs = append(o.VIPs, a)
+		return err
+	})
+	set.Func("pool", "unused addresses `FIRST-LAST` in the servers' subnet for LoadBalancer Services, or \"nodes\" to use the nodes' own addresses; can be repeated", func(text string) error {
+		if strings.EqualFold(text, cluster.ViaNodes) {
+			o.NodePool = true
+			return nil
+		}
+		r, err := scaffold.ParseRange(text)
+		o.Pool = append(o.Pool, r)
+		return err
+	})
 	set.StringVar(&o.Architecture, "arch", "", "the servers' `architecture`: amd64 or arm64 (default: both in a release build, otherwise this machine's architecture)")
 	set.Func("ssh-key", "an SSH public key `file` to authorise on the servers; can be repeated", func(file string) error {
 		keyFiles = append(keyFiles, file)

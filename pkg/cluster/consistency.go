@@ -19,6 +19,8 @@ func (v *validator) consistency() {
 	v.publicAddresses(known)
 	v.hostAddresses(known)
 	v.announcedHosts()
+	v.linkAddresses(known)
+	v.unroutedAddresses(known)
 	v.serviceNames()
 	v.podsPerNode()
 	v.componentArgs()

@@ -50,7 +50,7 @@ func (v *validator) endpointHost(known knownServers) {
 		return // the endpoint cannot be changed later
 	}
 	host, port, _ := e.HostPort()
-	hint := fmt.Sprintf("use {address: '%s', external: true} with the name of a load balancer for all control planes, or use an Elastic IP", net.JoinHostPort("api.example.net", strconv.Itoa(int(port))))
+	hint := fmt.Sprintf("use "+localEndpoint+", or use an Elastic IP, or use {address: '%s', external: true} with the name of a load balancer for all control planes", net.JoinHostPort("api.example.net", strconv.Itoa(int(port))))
 	if servers.ControlPlanes == 1 {
 		hint = "remove it; the control plane's own address is then used"
 	}

@@ -63,8 +63,8 @@ func (v *validator) hostAddresses(known knownServers) {
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
 		if a := e.Address.Addr(); a.IsLinkLocalUnicast() {
-			v.failf(index("spec.network.elasticIPs", i)+".address", v.withoutElasticIP(index(elasticIPsKey, i)+".address", e.Address)+", or use an address that the routers route to the servers", "%s is a link-local address, which routers do not forward", a)
-		} else if _, reserved := subnets[a]; reserved && e.Address.IsSingleIP() {
+			v.failf(index("spec.network.elasticIPs", i)+".address", v.withoutElasticIP(index(elasticIPsKey, i)+".address", e.Address)+usableAddresses(e.Via, "an address"), "%s is a link-local address, which routers do not forward", a)
+		} else if _, reserved := subnets[a]; reserved && e.Address.IsSingleIP() && e.Via != ViaLink {
 			v.warnf(index(elasticIPsKey, i)+".address", "use an address that a host in that subnet could have, or one outside the subnet", "%s is %s, so hosts in that subnet may be unable to connect to it", a, notAHost(a, subnets))
 		}
 	}
@@ -177,7 +177,11 @@ func (v *validator) announcedHosts() {
 		for j, p := range pool.Addresses {
 			// The pool works until a Service is assigned that address.
 			at := fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j)
-			check(v.warnf, at, v.withoutPoolRange(at), written[j], p)
+			if pool.Via == ViaLink { // no earlier release accepted it
+				check(v.failf, at, v.withoutPoolRange(at), written[j], p)
+			} else {
+				check(v.warnf, at, v.withoutPoolRange(at), written[j], p)
+			}
 		}
 	}
 }

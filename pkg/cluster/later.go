@@ -20,6 +20,9 @@ type agentRelease struct {
 	mark string
 	// refuses returns known keys, or KEY=VALUE, that the release would refuse in this document.
 	refuses func(root *yaml.Node) []string
+	// replaces maps known keys that the release would refuse or misuse in this spec to a safe value,
+	// or to "" to hide the key. It is nil for a server's own file, which the release must refuse.
+	replaces func(root *yaml.Node) map[string]string
 }
 
 var (
@@ -34,8 +37,8 @@ const laterMark = "#+"
 
 // releases are oldest first. docs/compatibility.md says how to add one.
 var releases = []agentRelease{
-	{keys45a8af9, laterMark, refusedBy45a8af9},
-	{keys6396cf5, "#2+", refusedBy6396cf5},
+	{keys45a8af9, laterMark, refusedBy45a8af9, replacedWithoutBGP},
+	{keys6396cf5, "#2+", refusedBy6396cf5, replacedWithoutBGP},
 }
 
 // 45a8af9 refuses address pools unless it knows what announces them.
@@ -59,18 +62,21 @@ func refusedBy6396cf5(root *yaml.Node) (keys []string) {
 }
 
 // scalarAt returns the value at a path of keys, or "" if there is none.
-func scalarAt(n *yaml.Node, path string) string {
+func scalarAt(n *yaml.Node, path string) string { return nodeAt(n, path).Value }
+
+// nodeAt returns the node at a path of keys, or an empty node.
+func nodeAt(n *yaml.Node, path string) *yaml.Node {
 	key, rest, deeper := strings.Cut(path, ".")
 	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
 		switch {
 		case n.Content[i].Value != key:
 		case deeper:
-			return scalarAt(n.Content[i+1], rest)
+			return nodeAt(n.Content[i+1], rest)
 		default:
-			return n.Content[i+1].Value
+			return n.Content[i+1]
 		}
 	}
-	return ""
+	return &yaml.Node{}
 }
 
 // head is the comment above a text that has lines with the release's mark.
@@ -98,8 +104,8 @@ func MarshalSpec(c Cluster) ([]byte, error) { return marshalFor(releases, c) }
 func MarshalServer(c Cluster) ([]byte, error) {
 	readers := slices.Clone(releases[1:]) // 6396cf5 does not remove #+ from this file
 	for i := range readers {
-		// An agent that ignored this key would create a cluster with the wrong node ranges, so it must refuse the file.
-		readers[i].keys += nodePrefixKey + "\n"
+		readers[i].keys += strings.Join(neverIgnored, "\n") + "\n"
+		readers[i].replaces = nil
 	}
 	return marshalFor(readers, c)
 }
@@ -122,9 +128,12 @@ func markLater(readers []agentRelease, data []byte) ([]byte, error) {
 		return nil, fmt.Errorf("parsing the encoded spec: %w", err)
 	}
 	root, lines := document.Content[0], bytes.SplitAfter(data, []byte("\n"))
-	marks := make([]string, len(lines))
+	marks, standIns := make([]string, len(lines)), map[int]string{}
 	for _, r := range readers {
-		l := laterLines{keys: r.knownKeys(), gone: r.refuses(root), hidden: make([]bool, len(lines))}
+		l := laterLines{keys: r.knownKeys(), gone: r.refuses(root), hidden: make([]bool, len(lines)), standIns: standIns}
+		if r.replaces != nil {
+			l.replaced = r.replaces(root)
+		}
 		l.look("", root, len(lines)+1)
 		for i, hidden := range l.hidden {
 			if hidden {
@@ -139,7 +148,7 @@ func markLater(readers []agentRelease, data []byte) ([]byte, error) {
 		}
 	}
 	for i, line := range lines {
-		out = append(append(out, marks[i]...), line...)
+		out = append(append(append(out, standIns[i]...), marks[i]...), line...)
 	}
 	return out, nil
 }
@@ -156,6 +165,7 @@ func (r agentRelease) unmark(data []byte) []byte {
 	if !bytes.Contains(data, []byte(r.head())) {
 		return data
 	}
+	data = withoutStandIns(data, r.mark)
 	return bytes.ReplaceAll(data, []byte("\n"+r.mark), []byte("\n"))
 }
 
@@ -164,6 +174,9 @@ type laterLines struct {
 	keys   map[string][]string
 	gone   []string
 	hidden []bool // by line, from 0 on
+
+	replaced map[string]string
+	standIns map[int]string // by the line that each precedes
 }
 
 // look goes through what stands at a path, up to the line end, and says whether all of it
@@ -182,10 +195,20 @@ func (l laterLines) look(path string, n *yaml.Node, end int) bool {
 		first := n.Content[i].Line
 		var later bool
 		if n.Kind == yaml.MappingNode {
-			later = l.isLater(join(path, n.Content[i].Value), n.Content[i+1], next)
+			key := n.Content[i]
+			value, replaced := l.replaced[join(path, key.Value)]
+			if value != "" {
+				l.standIns[first-1] = strings.Repeat(" ", key.Column-1) + key.Value + ": " + value + standInEnd
+				all = false
+			}
+			later = replaced || l.isLater(join(path, key.Value), n.Content[i+1], next)
 		} else {
 			// An element whose first line goes cannot stay: its dash is there.
 			later = l.look(path+"[]", n.Content[i], next) || l.hidden[first-1]
+			// Without its `via`, the release would take an Elastic IP or a pool for one that uses BGP.
+			if _, known := l.keys[path+"[].via"]; !known && scalarAt(n.Content[i], "via") != "" {
+				later = true
+			}
 		}
 		for line := first; later && line < next; line++ {
 			l.hidden[line-1] = true

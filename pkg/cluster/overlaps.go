@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // ranges reports ranges that must not share addresses. A range is compared with the first
@@ -47,6 +48,13 @@ func (v *validator) overlap(at, other span, remedies map[span]string) {
 	where := "which is the default"
 	if written, given := v.values[other.path]; given {
 		where = fmt.Sprintf("defined on line %d", written.line)
+	}
+	if shared, server := at, other; at.onLink && other.own.IsValid() || other.onLink && at.own.IsValid() {
+		if other.onLink {
+			shared, server = other, at
+		}
+		v.errorf(shared.path, v.separate(shared, server), "%s conflicts with %s, the address of %s", shared, server.own, strings.TrimSuffix(server.what, " subnet"))
+		return
 	}
 	v.errorf(at.path, cmp.Or(remedies[at], remedies[other], v.separate(at, other)), "%s overlaps %s, %s", at, other, where)
 }

@@ -373,7 +373,7 @@ func problemRows() []problemRow {
 			"15:15: spec.kubernetes.endpoint: invalid port 8443: the API servers listen on 6443, and Elastic IPs do not translate ports (use 147.75.194.92:6443)",
 		}},
 		{"endpoint absent", good, "    endpoint: 147.75.194.92:6443\n", "", []string{
-			"13:3: spec.kubernetes.endpoint: is missing (set spec.kubernetes.endpoint: 147.75.194.92:6443; 3 control planes require a shared address)",
+			"13:3: spec.kubernetes.endpoint: is missing (set spec.kubernetes.endpoint: 147.75.194.92:6443; 3 control planes require an endpoint)",
 		}},
 		{"endpoint name", good, "endpoint: 147.75.194.92:6443", "endpoint: api.example.net:6443", []string{
 			`15:15: spec.kubernetes.endpoint: api.example.net is not announced because it is not in network.elasticIPs (use 147.75.194.92:6443, or use {address: "api.example.net:6443", external: true} for a load balancer or other externally managed address)`,
@@ -570,7 +570,7 @@ func problemRows() []problemRow {
 			"22:38: spec.network.loadBalancer.pools[0].addresses[0]: 147.75.40.9/29 has host bits set (use 147.75.40.8/29)",
 			"22:54: spec.network.loadBalancer.pools[0].addresses[1]: 169.254.255.0/24 cannot be announced (remove spec.network.loadBalancer.pools[0].addresses[1], or use a range that the routers route to the servers)",
 			"22:72: spec.network.loadBalancer.pools[0].addresses[2]: 11.0.0.0/8 is too large for a pool (use 11.0.0.0/12 or a smaller range)",
-			"23:21: spec.network.loadBalancer.pools[1].addresses: is missing (for example addresses: [147.75.40.8/29])",
+			"23:21: spec.network.loadBalancer.pools[1].addresses: is missing (for example addresses: [147.75.40.8/29]; only a pool with `via: nodes` needs none)",
 			`24:18: spec.network.loadBalancer.pools[2].name: "a" is already used by pools[1] (use a-3)`,
 			"24:33: spec.network.loadBalancer.pools[2].addresses[0]: fe80::/64 cannot be announced (remove spec.network.loadBalancer.pools[2], or use a range that the routers route to the servers)",
 		}},

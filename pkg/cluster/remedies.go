@@ -55,16 +55,19 @@ func (v *validator) elasticEndpoint(host string) string {
 	return best
 }
 
-// announcesEndpoint reports whether the endpoint is one of the Elastic IPs.
+// announcesEndpoint reports whether the endpoint is one of the Elastic IPs that use BGP.
 func (v *validator) announcesEndpoint() bool {
 	a, ok := v.Spec.Kubernetes.Endpoint.Addr()
-	return ok && !v.Spec.Kubernetes.Endpoint.External && slices.ContainsFunc(v.Spec.Network.ElasticIPs, func(e ElasticIP) bool { return e.Address.Addr() == a })
+	return ok && !v.Spec.Kubernetes.Endpoint.External && slices.ContainsFunc(v.Spec.Network.ElasticIPs, func(e ElasticIP) bool { return e.Address.Addr() == a && e.Via != ViaLink })
 }
 
 // withoutElasticIP is the hint to give up the Elastic IP whose address is at a path.
 func (v *validator) withoutElasticIP(at string, address netip.Prefix) string {
 	hint, e := "remove "+parent(at), v.Spec.Kubernetes.Endpoint
 	if a, _ := e.Addr(); a == address.Addr() && !e.External {
+		if v.endpointOnLink() && !v.formed {
+			return hint + " and set " + endpointKey + ": " + localEndpoint
+		}
 		hint += " and set " + endpointKey + ": " + externalEndpoint(e.Address)
 	}
 	return hint
@@ -75,14 +78,30 @@ func (v *validator) withoutSpeaker() string {
 	if !v.announcesEndpoint() {
 		return "set " + speakerKey + ": none"
 	}
-	return v.removeGiven(elasticIPsKey, speakerKey, "spec.network.bgp.kubeVIP") + " and set " + endpointKey + ": " +
+	entries := bgpEntries(elasticIPsKey, elasticIPsKey, v.Spec.Network.ElasticIPs)
+	return v.removeGiven(append(entries, speakerKey, "spec.network.bgp.kubeVIP")...) + " and set " + endpointKey + ": " +
 		externalEndpoint(v.Spec.Kubernetes.Endpoint.Address) + " if something else provides that address"
 }
 
 // withoutServices is the hint to stop announcing Services.
 func (v *validator) withoutServices() string {
 	const bgp = "spec.network.bgp."
-	return v.removeGiven(bgp+"services", bgp+"namespace", bgp+"maxPrefixes", "spec.network.loadBalancer")
+	entries := bgpEntries(poolsKey, "spec.network.loadBalancer", v.Spec.Network.LoadBalancer.Pools)
+	return v.removeGiven(append([]string{bgp + "services", bgp + "namespace", bgp + "maxPrefixes"}, entries...)...)
+}
+
+// bgpEntries returns the paths of the entries of a list that use BGP, last first, so that removing
+// one does not renumber the next. If all entries use BGP, it returns the path whole.
+func bgpEntries[T interface{ Reached() string }](list, whole string, entries []T) (paths []string) {
+	for i, e := range slices.Backward(entries) {
+		if e.Reached() == ViaBGP {
+			paths = append(paths, index(list, i))
+		}
+	}
+	if len(paths) == len(entries) {
+		return []string{whole}
+	}
+	return paths
 }
 
 // withoutPoolRange is the hint to give up the range at a path. A pool cannot be empty.
@@ -92,8 +111,11 @@ func (v *validator) withoutPoolRange(at string) string {
 	switch list := parent(at); {
 	case v.writtenIndex(list, len(pools[i].Addresses)-1) != "0":
 		return "remove " + at
+	case pools[i].Reached() == ViaBGP && len(v.Spec.Network.LoadBalancer.PoolsVia(ViaBGP)) == 1:
 	case len(pools) > 1:
 		return "remove " + parent(list)
+	case pools[i].Reached() != ViaBGP:
+		return "remove spec.network.loadBalancer"
 	}
 	return v.withoutServices()
 }
@@ -123,7 +145,7 @@ func (v *validator) neighbourHint() string {
 	if v.Spec.Network.BGP.HoldsControlPlanes() {
 		without = append(without, v.withoutSpeaker())
 	}
-	return hint + " with your routers' AS numbers and addresses, or " + strings.Join(without, " and ")
+	return v.linkInstead(v.sharedRanges(ViaBGP)) + hint + " with your routers' AS numbers and addresses, or " + strings.Join(without, " and ")
 }
 
 // rangesFor is the hint to give the pod and Service ranges these address families.

@@ -10,8 +10,8 @@ import (
 // does not run on servers where the `controlPlane` speaker already uses those sessions.
 type BGP struct {
 	// ControlPlane is the speaker that announces the control plane's Elastic IPs: the built-in
-	// speaker, kube-vip as a static pod, or none. Default: `builtin` if any Elastic IPs are
-	// configured.
+	// speaker, kube-vip as a static pod, or none. Default: `builtin` if any Elastic IP uses
+	// BGP.
 	ControlPlane string  `yaml:"controlPlane,omitempty" allowed:"builtin kube-vip none"`
 	KubeVIP      KubeVIP `yaml:"kubeVIP,omitempty"`
 	// Services is the speaker that assigns and announces addresses for Services of type
@@ -54,7 +54,7 @@ type Pool struct {
 	// Name is the name that a Service uses to request this pool. Must be a DNS label and unique in
 	// the list.
 	Name string `yaml:"name" required:"true" example:"public"`
-	// Addresses are the pool's CIDRs. They must not overlap the pod ranges, the Service ranges or
+	// Addresses are the pool's CIDRs, or ranges in the form FIRST-LAST. They must not overlap the pod ranges, the Service ranges or
 	// the Elastic IPs. Required, except with `via: nodes`.
 	Addresses []netip.Prefix `yaml:"addresses,omitempty" usual:"true" example:"[147.75.40.8/29]"`
 	// Via selects how traffic reaches the Services. With `bgp`, the speaker in bgp.services announces
@@ -67,8 +67,8 @@ type Pool struct {
 	Of string `yaml:"of,omitempty" allowed:"private public"`
 	// Manual reserves the pool for Services that explicitly request it or one of its addresses.
 	Manual bool `yaml:"manual,omitempty"`
-	// Retired stops new assignments from the pool. Addresses in use are still announced. Requires
-	// `services: builtin`. Remove the pool once no Service uses it.
+	// Retired stops new assignments from the pool. Addresses in use are still announced. A BGP pool
+	// requires `services: builtin`. Remove the pool once no Service uses it.
 	Retired bool `yaml:"retired,omitempty"`
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -36,11 +37,11 @@ func (v *validator) endpoint() {
 		if e.External {
 			v.missing(at+".address", "for example address: api.example.net:6443")
 		} else if k := v.Spec.Servers.ControlPlanes; k > 1 && v.fine("spec.servers.controlPlanes") {
-			hint := "set " + at + ": " + externalEndpoint("api.example.net:6443") + " with the name of your load balancer, or use an Elastic IP"
+			hint := "set " + at + ": " + localEndpoint + ", or use an Elastic IP, which can be an unused address in the servers' subnet with `via: link`"
 			if own := v.elasticEndpoint(""); own != "" {
 				hint = "set " + at + ": " + own
 			}
-			v.missing(at, fmt.Sprintf("%s; %d control planes require a shared address", hint, k))
+			v.missing(at, fmt.Sprintf("%s; %d control planes require an endpoint", hint, k))
 		}
 		return
 	}
@@ -89,7 +90,10 @@ func (v *validator) endpointHint(address string) string {
 	case elastic == own, host == "" && elastic != "":
 		return "use " + elastic
 	case host == "":
-		return "for example " + externalEndpoint("api.example.net:6443")
+		return "for example " + localEndpoint + " or " + externalEndpoint("api.example.net:6443")
+	}
+	if a, err := netip.ParseAddr(host); err == nil && port == "6443" && !v.Spec.Kubernetes.Endpoint.External && v.linkFits()(sharedRange{first: a, last: a}) {
+		return "use " + yamlWord(net.JoinHostPort(host, port))
 	}
 	return "use " + externalEndpoint(net.JoinHostPort(host, port)) + ", or use an Elastic IP"
 }
@@ -105,16 +109,28 @@ func (v *validator) announced(at, host string, a netip.Addr) {
 		}
 		if e.Address.Addr() == a {
 			if e.Via != ViaLink && v.Spec.Network.BGP.ControlPlane == SpeakerNone {
-				v.errorf(speakerKey, "use builtin, or "+v.withoutSpeaker(), "no speaker is configured to announce the endpoint %s", host)
+				onLink := v.linkInstead(slices.DeleteFunc(v.sharedRanges(ViaBGP), func(r sharedRange) bool { return r.isPool || r.first != a }))
+				v.errorf(speakerKey, onLink+"use builtin, or "+v.withoutSpeaker(), "no speaker is configured to announce the endpoint %s", host)
 			}
 			return
 		}
 	}
 	hint := "use " + externalEndpoint(v.Spec.Kubernetes.Endpoint.Address) + " for a load balancer or other externally managed address"
-	if elastic := v.elasticEndpoint(host); elastic != "" {
+	const local = "use " + localEndpoint + " if the control planes share no address, or "
+	add := func(via string) string {
+		return fmt.Sprintf("add {address: %s, on: control-planes%s} to %s, or ", single(a), via, elasticIPsKey)
+	}
+	switch elastic := v.elasticEndpoint(host); {
+	case elastic != "":
 		hint = "use " + elastic + ", or " + hint
-	} else if isUnicast(a) {
-		hint = fmt.Sprintf("add {address: %s, on: control-planes} to %s, or %s", single(a), elasticIPsKey, hint)
+	case !isUnicast(a):
+		hint = local + hint
+	case v.linkFits()(sharedRange{first: a, last: a}):
+		hint = add(", via: link") + local + hint
+	case v.hasNeighbours() || v.Spec.Platform == PlatformPacket || v.Spec.Platform == PlatformVultr:
+		hint = add("") + hint
+	default:
+		hint = local + add("") + hint
 	}
 	v.errorf(at, hint, "%s is not announced because it is not in network.elasticIPs", host)
 }
@@ -134,13 +150,18 @@ func (v *validator) network() {
 		if !e.Address.IsSingleIP() {
 			v.errorf(p, fmt.Sprintf("use %s/%d for each address that the control planes announce", a, a.BitLen()), "%s is a range, expected a single address", e.Address)
 		} else if !isUnicast(a) {
-			v.errorf(p, v.withoutElasticIP(p, e.Address)+", or use an address that the routers route to the servers", "%s cannot be announced", a)
+			v.errorf(p, v.withoutElasticIP(p, e.Address)+usableAddresses(e.Via, "an address"), "%s cannot be announced", a)
 		}
 		v.example(p, a)
 	}
-	if _, given := v.values["spec.network.bgp.controlPlane"]; given && v.Spec.Network.BGP.ControlPlane == SpeakerBuiltin && len(v.Spec.Network.ElasticIPs) == 0 && v.fine(at) {
-		v.errorf("spec.network.bgp.controlPlane", "use none, or list the addresses in "+elasticIPsKey, "the built-in speaker has no Elastic IPs to announce")
+	if _, given := v.values["spec.network.bgp.controlPlane"]; given && v.Spec.Network.BGP.ControlPlane == SpeakerBuiltin && len(v.Spec.Network.ElasticIPsVia(ViaBGP)) == 0 && v.whole(at) {
+		if len(v.Spec.Network.ElasticIPs) > 0 {
+			v.errorf(speakerKey, "remove it", "the built-in speaker has no Elastic IPs to announce: addresses with `via: link` do not use BGP")
+		} else {
+			v.errorf(speakerKey, "use none, or list the addresses in "+elasticIPsKey, "the built-in speaker has no Elastic IPs to announce")
+		}
 	}
+	v.linkSettings()
 }
 
 // span is a range of addresses somewhere in the file. Those that are exclusive
@@ -151,6 +172,7 @@ type span struct {
 	exclusive  bool
 	own        netip.Addr // of a server's subnet: the server's address in it
 	elsewhere  bool       // servers call it, wherever it is: the routers may lead it to them
+	onLink     bool       // it has `via: link`
 	written    string     // the range FIRST-LAST that the prefix is a part of, if any
 }
 
@@ -217,13 +239,15 @@ func (v *validator) spans() []span {
 		add("spec.kubernetes.endpoint", "endpoint", single(a), false)
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
-		add(index("spec.network.elasticIPs", i)+".address", elasticIP, e.Address, true)
+		if add(index("spec.network.elasticIPs", i)+".address", elasticIP, e.Address, true) {
+			spans[len(spans)-1].onLink = e.Via == ViaLink
+		}
 	}
 	for i, p := range v.Spec.Network.LoadBalancer.Pools {
 		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
 			if add(fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j), poolRange, a.Masked(), true) {
-				spans[len(spans)-1].written = written[j]
+				spans[len(spans)-1].written, spans[len(spans)-1].onLink = written[j], p.Via == ViaLink
 			}
 		}
 	}
@@ -280,7 +304,10 @@ func (v *validator) ports() {
 	for i, e := range []struct {
 		key  string
 		port uint16
-	}{{"gossip", p.Gossip}, {"agents", p.Agents}, {"enrolment", p.Enrolment}, {"directory", p.Directory}, {"metrics", p.Metrics}} {
+	}{{"gossip", p.Gossip}, {"agents", p.Agents}, {"enrolment", p.Enrolment}, {"directory", p.Directory}, {"metrics", p.Metrics}, {"link", p.Link}} {
+		if e.key == "link" && e.port == 0 {
+			continue
+		}
 		hint := fmt.Sprintf("use %d, or another port above 1023 that is free on every server", v.Spec.sparePort(uint16(9760+i)))
 		for _, t := range takenPorts {
 			if (t.from == flannelPort || t.from == calicoPort) && t.from != v.Spec.Network.TunnelPort() {
@@ -294,5 +321,9 @@ func (v *validator) ports() {
 			v.errorf(at+e.key, hint, "port %d is already used by ports.%s", e.port, other)
 		}
 		seen[e.port] = e.key
+	}
+	// The default is free for other uses in a cluster without addresses on the link.
+	if other := seen[defaultLinkPort]; p.Link == 0 && other != "" && v.Spec.Network.UsesLink() {
+		v.errorf(at+other, fmt.Sprintf("set %slink: %d", at, v.Spec.sparePort(defaultLinkPort)), "port %d is the default of ports.link", defaultLinkPort)
 	}
 }

@@ -22,21 +22,25 @@ func (v *validator) kubeVIP() {
 	if bgp.ControlPlane != SpeakerKubeVIP {
 		if bgp.KubeVIP.Image != "" {
 			hint := "remove it"
-			if v.announcesEndpoint() && len(v.Spec.Network.ElasticIPs) == 1 {
+			if v.announcesEndpoint() && len(v.Spec.Network.ElasticIPsVia(ViaBGP)) == 1 {
 				hint += ", or set " + at + ": kube-vip"
 			}
 			v.errorf("spec.network.bgp.kubeVIP", hint, "requires controlPlane: kube-vip, but controlPlane is set to %s", bgp.ControlPlane)
 		}
 		return
 	}
-	if e := v.Spec.Kubernetes.Endpoint; e.External || e.Address == "" && v.fine("spec.kubernetes.endpoint") {
+	if v.endpointOnLink() {
+		v.errorf(at, v.removeGiven(at, "spec.network.bgp.kubeVIP"), "kube-vip announces the endpoint over BGP, but the endpoint has `via: link`")
+		return
+	}
+	if e := v.Spec.Kubernetes.Endpoint; e.External || e.Local || e.Address == "" && v.fine("spec.kubernetes.endpoint") {
 		hint := "use none"
 		if elastic := v.elasticEndpoint(""); elastic != "" {
 			hint = "set " + endpointKey + ": " + elastic + ", or " + hint
 		}
 		v.errorf(at, hint, "kube-vip requires the endpoint to be an Elastic IP")
 	}
-	if n := len(v.Spec.Network.ElasticIPs); n > 1 {
+	if n := len(v.Spec.Network.ElasticIPsVia(ViaBGP)); n > 1 {
 		v.errorf("spec.network.elasticIPs[1]", "set "+at+": builtin, which announces all of them, or keep only the endpoint's address", "kube-vip can announce only one address, but %d are configured", n)
 	}
 	for i, s := range v.Spec.Static {
@@ -86,7 +90,15 @@ func (v *validator) services() {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
 		v.errorf(bgpAt+".namespace", "remove it, or set "+bgpAt+".services to metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
 	case bgp.Services == ServicesNone && routed > 0:
-		v.errorf(at, "set "+bgpAt+".services: builtin, or remove it", "no speaker is configured to assign and announce these addresses")
+		hint := "set " + bgpAt + ".services: builtin, or remove it"
+		if onLink := v.linkInstead(slices.DeleteFunc(v.sharedRanges(ViaBGP), func(r sharedRange) bool { return !r.isPool })); onLink != "" {
+			hint = onLink + hint
+		} else if !v.hasNeighbours() && v.Spec.Platform != PlatformPacket {
+			hint += "; without BGP, use `via: link` with addresses in the servers' subnet, or `via: nodes`"
+		}
+		v.errorf(at, hint, "no speaker is configured to assign and announce these addresses")
+	case bgp.Services != ServicesNone && routed == 0 && len(pools) > 0:
+		v.errorf(bgpAt+".services", v.withoutServices(), "no pool uses BGP; muster assigns the addresses of pools with `via: link` or `via: nodes` without a speaker")
 	case bgp.Services != ServicesNone && len(pools) == 0:
 		v.missing(at, "set "+at+": [{name: public, addresses: [147.75.40.8/29]}] with your own range, or "+v.withoutServices())
 	}
@@ -95,7 +107,7 @@ func (v *validator) services() {
 		// Calico goes by the value true, kubeadm writes none; Cilium does not look.
 		skips := map[string]string{ServicesBuiltin: "muster", ServicesMetalLB: "MetalLB"}[bgp.Services]
 		switch {
-		case bgp.Services == ServicesNone:
+		case bgp.Services == ServicesNone || routed == 0 && len(pools) > 0:
 		case bgp.HoldsControlPlanes() && (bgp.Services != ServicesBuiltin || bgp.ControlPlane != SpeakerBuiltin):
 			why = "and the " + bgp.ControlPlane + " speaker already uses the control planes' BGP sessions for the Elastic IPs"
 		case skips != "" && v.Spec.Servers.Workloads != WorkloadsAll:
@@ -104,6 +116,8 @@ func (v *validator) services() {
 		}
 		if why != "" {
 			v.warnf(bgpAt+".services", remedy, "Services will not be announced until a worker joins: every server is a control plane, %s", why)
+		} else if routed < len(pools) && v.Spec.Servers.Workloads != WorkloadsAll {
+			v.warnf(at, "set spec.servers.workloads: all", "Services will be unreachable until a worker joins: every server is a control plane, and kubeadm excludes control planes from load balancers")
 		}
 	}
 	names := map[string]int{}
@@ -114,11 +128,11 @@ func (v *validator) services() {
 		}
 		names[p.Name] = i
 		if len(p.Addresses) == 0 && p.Via != ViaNodes {
-			v.missing(index(at, i)+".addresses", "for example addresses: [147.75.40.8/29]")
+			v.missing(index(at, i)+".addresses", "for example addresses: [147.75.40.8/29]; only a pool with `via: nodes` needs none")
 		}
 		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
-			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a, written[j])
+			v.pool(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), a, written[j], p.Via)
 		}
 	}
 	if bgp.Services == ServicesCalico && !v.stored {
@@ -134,10 +148,10 @@ func (v *validator) calicoPoolNames(at string, names map[string]int) {
 	for i, p := range pools {
 		cut := strings.LastIndex(p.Name, "-")
 		n, err := strconv.Atoi(p.Name[cut+1:])
-		if cut < 0 || err != nil || len(p.Addresses) != 1 || strconv.Itoa(n) != p.Name[cut+1:] {
+		if cut < 0 || p.Reached() != ViaBGP || err != nil || len(p.Addresses) != 1 || strconv.Itoa(n) != p.Name[cut+1:] {
 			continue
 		}
-		if j, ok := names[p.Name[:cut]]; ok && len(pools[j].Addresses) > 1 && n >= 1 && n <= len(pools[j].Addresses) {
+		if j, ok := names[p.Name[:cut]]; ok && pools[j].Reached() == ViaBGP && len(pools[j].Addresses) > 1 && n >= 1 && n <= len(pools[j].Addresses) {
 			v.failf(index(at, i)+".name", "use "+p.Name[:min(len(p.Name), 58)]+"-pool", "%q is also the name of the Calico IPPool for range %d of pools[%d], so one would replace the other", abbreviate(p.Name), n, j)
 		}
 	}
@@ -154,27 +168,25 @@ func (v *validator) ownServices() {
 	}
 	_, limited := v.values[limitAt]
 	only(limitAt, limited)
-	only("spec.network.loadBalancer.class", lb.Class != "")
+	only("spec.network.loadBalancer.class", lb.Class != "" && !v.Spec.Network.AssignsAddresses())
 	retired, families := 0, v.Spec.Kubernetes.Families()
 	for i, p := range lb.Pools {
-		only(index(at, i)+".retired", p.Retired)
-		if p.Retired {
+		assigned := bgp.Services == ServicesBuiltin || p.Reached() != ViaBGP
+		only(index(at, i)+".retired", p.Retired && !assigned)
+		if p.Retired && assigned {
 			retired++
 		}
 		written := v.poolRanges(i)
 		for j, a := range p.Addresses {
-			if f := familyOf(a.Addr()); a.IsValid() && bgp.Services == ServicesBuiltin && !slices.Contains(families, f) && v.fine("spec.kubernetes.serviceSubnets") {
+			if f := familyOf(a.Addr()); a.IsValid() && assigned && !slices.Contains(families, f) && v.fine("spec.kubernetes.serviceSubnets") {
 				v.warnf(fmt.Sprintf("%s[%d].addresses[%d]", at, i, j), fmt.Sprintf("remove it; in a new cluster, add an IPv%d range to serviceSubnets and podSubnets", f), "%s will not be used: Services in this cluster are IPv%d-only", or(written[j], a.String()), 10-f)
 			}
 		}
 	}
-	if bgp.Services != ServicesBuiltin {
-		return
-	}
-	if n := len(lb.Pools); n > 0 && retired == n {
+	if n := len(v.Spec.Network.Assigned().Pools); n > 0 && retired == n {
 		v.warnf(at, "add a pool that is not retired", "new Services cannot be assigned an address: every pool is retired")
 	}
-	if limited && v.fine(limitAt) {
+	if limited && bgp.Services == ServicesBuiltin && v.fine(limitAt) {
 		v.prefixLimit(limitAt, bgp.MaxPrefixes)
 	}
 }
@@ -187,7 +199,7 @@ func (v *validator) prefixLimit(at string, limit int) {
 	}
 	elastic := map[int]int{}
 	for _, e := range v.Spec.Network.ElasticIPs {
-		if e.Address.IsValid() {
+		if e.Address.IsValid() && e.Reached() == ViaBGP {
 			elastic[familyOf(e.Address.Addr())]++
 		}
 	}
@@ -201,7 +213,7 @@ func (v *validator) prefixLimit(at string, limit int) {
 var linkLocal = []netip.Prefix{netip.MustParsePrefix("169.254.0.0/16"), netip.MustParsePrefix("fe80::/10")}
 
 // pool checks one range of a pool.
-func (v *validator) pool(path string, p netip.Prefix, written string) {
+func (v *validator) pool(path string, p netip.Prefix, written, via string) {
 	if !p.IsValid() {
 		return
 	}
@@ -213,7 +225,7 @@ func (v *validator) pool(path string, p netip.Prefix, written string) {
 	case p != p.Masked():
 		v.errorf(path, "use "+p.Masked().String(), "%s has host bits set", p)
 	case !isUnicast(p.Addr()) || linkLocal[0].Overlaps(p) || linkLocal[1].Overlaps(p):
-		v.errorf(path, v.withoutPoolRange(path)+", or use a range that the routers route to the servers", "%s cannot be announced", or(written, p.String()))
+		v.errorf(path, v.withoutPoolRange(path)+usableAddresses(via, "a range"), "%s cannot be announced", or(written, p.String()))
 	case p.Addr().BitLen()-p.Bits() > most && p.Addr().Is4():
 		v.errorf(path, resized(p, p.Addr().BitLen()-most)+" or a smaller range", "%s is too large for a pool", or(written, p.String()))
 	}

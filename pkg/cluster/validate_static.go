@@ -147,6 +147,7 @@ func (v *validator) someNeighbor(servers []StaticServer) {
 	}
 	switch {
 	case len(servers) == 0 || len(families) > 0:
+	case v.Spec.Network.UsesLink() && len(v.sharedRanges(ViaBGP)) == 0: // the unused speaker is reported
 	case bgp.HoldsControlPlanes():
 		v.errorf("spec.static", v.neighbourHint(), "cannot announce the Elastic IPs: no server has a BGP neighbour")
 	case bgp.Services != ServicesNone:
@@ -158,14 +159,14 @@ func (v *validator) someNeighbor(servers []StaticServer) {
 		}
 	}
 	for i, e := range v.Spec.Network.ElasticIPs {
-		if v.Spec.Network.BGP.HoldsControlPlanes() {
+		if v.Spec.Network.BGP.HoldsControlPlanes() && e.Reached() == ViaBGP {
 			at := index(elasticIPsKey, i) + ".address"
 			reach(at, v.withoutElasticIP(at, e.Address), e.Address)
 		}
 	}
 	for i, p := range v.Spec.Network.LoadBalancer.Pools {
 		for j, a := range p.Addresses {
-			if v.Spec.Network.BGP.Services != ServicesNone {
+			if v.Spec.Network.BGP.Services != ServicesNone && p.Reached() == ViaBGP {
 				at := fmt.Sprintf("spec.network.loadBalancer.pools[%d].addresses[%d]", i, j)
 				reach(at, v.withoutPoolRange(at), a)
 			}

@@ -24,6 +24,23 @@ var laterKeys = []struct {
 	{"the S3 key in a Secret", 2, s3With("secretName: muster-s3")},
 }
 
+// withoutBGP are pairs of old and new text in the cluster.yaml of layInputs. Both releases must read
+// the spec, and refuse the server's own file.
+var withoutBGP = map[string][]string{
+	"the endpoint on the link":   {"on: control-planes}]", "on: control-planes, via: link}]\n    link: {interface: bond0}\n  ports: {link: 9770}"},
+	"an Elastic IP of each kind": {"on: control-planes}]", "on: control-planes}, {address: 10.99.14.50/32, on: control-planes, via: link}]"},
+	"a pool on the link":         {"  network:\n", "  network:\n    loadBalancer: {class: own, pools: [{name: a, addresses: [10.99.14.200/30], via: link, retired: true}]}\n"},
+	"a pool of each kind": {"  network:\n", "  network:\n    bgp: {services: builtin}\n" +
+		"    loadBalancer: {class: own, pools: [{name: a, via: nodes, of: public}, {name: b, addresses: [147.75.40.8/29]}, {name: c, addresses: [10.99.14.200/30], via: link}]}\n"},
+	"a local endpoint": {`"147.75.194.92:6443"`, "{local: true}"},
+	"pod encryption":   {"  network:\n", "  network:\n    podNetwork: flannel\n    podEncryption: wireguard\n"},
+	"public node addresses": {
+		`"147.75.194.92:6443"`, "{local: true}", "10.99.14.", "65.108.1.",
+		"    elasticIPs: [{address: 147.75.194.92/32, on: control-planes}]\n",
+		"    podNetwork: flannel\n    podEncryption: wireguard\n    nodeAddress: public\n  static: [{match: {hostname: a}, addresses: [{address: 65.108.1.9/26, public: true}]}]\n",
+	},
+}
+
 func s3With(keys string) string {
 	return "  upkeep: {snapshots: {recipients: [" + ageRecipient + `], s3: {endpoint: "https://s3.example.net", bucket: backups, ` + keys + "}}}\n"
 }
@@ -56,7 +73,7 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 		asSpec, accepted, refused = "bootstrap apply -f spec.yaml --socket none.sock", 69, 65
 		asServer                  = "userdata diff spec.yaml spec.yaml"
 	)
-	reads := func(t *testing.T, file string) {
+	reads := func(t *testing.T, file string, serverCode int) {
 		t.Helper()
 		c, problems := cluster.ParseSpec("cluster.yaml", []byte(file), cluster.Beside{})
 		if err := cluster.Err(problems); err != nil {
@@ -75,7 +92,7 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		expect(t, asServer, own, 0)
+		expect(t, asServer, own, serverCode)
 		back, problems := cluster.ParseServer("cluster.yaml", own)
 		if err := cluster.Err(problems); err != nil {
 			t.Fatal(err)
@@ -92,10 +109,13 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 				want = refused
 			}
 			expect(t, asSpec, []byte(base+row.lines), want)
-			reads(t, base+row.lines)
+			reads(t, base+row.lines, 0)
 		})
 	}
+	for name, edits := range withoutBGP {
+		t.Run(name, func(t *testing.T) { reads(t, strings.NewReplacer(edits...).Replace(base), refused) })
+	}
 	t.Run("what userdata init writes", func(t *testing.T) {
-		reads(t, string(cluster.Template("k8s-bgp", "5b0c6d1f9e2a47b88c3d4e5f60718293", 3, 3)))
+		reads(t, string(cluster.Template("k8s-bgp", "5b0c6d1f9e2a47b88c3d4e5f60718293", 3, 3)), 0)
 	})
 }

@@ -39,10 +39,14 @@ type Server struct {
 	ControlPlane, Worker bool
 }
 
-// Private returns the server's first private address in IPv4 or IPv6.
-func (s Server) Private(ipv6 bool) (netip.Addr, bool) {
+// HasPrivate reports whether the server has a private address. In an inventory, all servers do, or none.
+func (s Server) HasPrivate() bool { return len(s.Addresses) > 0 && !s.Addresses[0].Public }
+
+// NodeAddress returns the server's first private address in IPv4 or IPv6, or its first public one if
+// it has no private address at all.
+func (s Server) NodeAddress(ipv6 bool) (netip.Addr, bool) {
 	for _, a := range s.Addresses {
-		if !a.Public && a.Address.Addr().Is6() == ipv6 {
+		if a.Public != s.HasPrivate() && a.Address.Addr().Is6() == ipv6 {
 			return a.Address.Addr(), true
 		}
 	}
@@ -70,6 +74,13 @@ func Read(file string, r io.Reader) (Inventory, error) {
 	}
 	for _, row := range t.rows {
 		p.Servers = append(p.Servers, p.server(row))
+	}
+	if i := slices.IndexFunc(p.Servers, Server.HasPrivate); i >= 0 {
+		for j, s := range p.Servers {
+			if len(s.Addresses) > 0 && !s.HasPrivate() {
+				p.failf(t.rows[j], p.mainAddress(), `%s is a public address, but row %d has a private one, and all servers must use the same kind; add a private address to this cell or, if this address is on your internal network, move it to a column named "private address"`, s.Addresses[0].Address.Addr(), p.Servers[i].Row)
+			}
+		}
 	}
 	if more := len(p.errs) - maxErrors; more > 0 {
 		p.errs = append(p.errs[:maxErrors], fmt.Errorf("%s: %d more errors", file, more))
@@ -159,9 +170,6 @@ func (p *parser) addresses(r row) []cluster.StaticAddress {
 		return nil
 	case len(private) == 0 && len(public) == 0:
 		p.failf(r, p.mainAddress(), "the address is missing; enter the server's private address, such as 10.20.0.11/24")
-		return nil
-	case len(private) == 0:
-		p.failf(r, p.mainAddress(), `%s is a public address, but cluster traffic requires a private one; add a private address to this cell or, if this address is on your internal network, move it to a column named "private address"`, public[0].Address.Addr())
 		return nil
 	}
 	all := slices.Concat(private, public)

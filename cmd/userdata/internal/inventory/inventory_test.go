@@ -129,7 +129,7 @@ func TestErrors(t *testing.T) {
 		{header + "a,10.0.0.1,,etcd", `unknown role "etcd"`},
 		{header + "a,127.0.0.1", "cannot be a server's address"},
 		{header + "a,10.0.0.1/33", "invalid prefix length"},
-		{header + "a,147.75.1.2", "147.75.1.2 is a public address"},
+		{header + "a,147.75.1.2\nb,10.0.0.2", "147.75.1.2 is a public address, but row 3 has a private one"},
 		{header + "a,10.0.0.1,5.25400E+11", "converted to a number"},
 		{header + "a,10.0.0.1,52:54:00:12:34", "not a valid MAC address"},
 		{header + "a,10.0.0.1,ff:ff:ff:ff:ff:ff", "not the MAC address of a network interface"},
@@ -150,7 +150,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		list, err := Read("servers.csv", strings.NewReader(text))
 		for _, s := range list.Servers {
-			if err == nil && (s.Name == "" || len(s.Addresses) == 0 || s.Addresses[0].Public) {
+			if err == nil && (s.Name == "" || len(s.Addresses) == 0 || s.HasPrivate() != list.Servers[0].HasPrivate()) {
 				t.Errorf("accepted %+v", s)
 			}
 		}

@@ -28,7 +28,7 @@ var pools = []netip.Prefix{
 // for four times as many nodes, within 256 to 2,048.
 func (s *site) chooseRanges() error {
 	nodeBits := min(max(bits.Len(uint(4*s.Servers-1)), 8), 11)
-	if s.IPv6 {
+	if s.IPv6 || s.dualStack() {
 		// The cluster ID is random, as RFC 4193 requires of a prefix that must not collide.
 		id, err := hex.DecodeString(s.ID)
 		if err != nil {
@@ -36,16 +36,23 @@ func (s *site) chooseRanges() error {
 		}
 		base := [16]byte{0xfd}
 		copy(base[1:6], id)
-		s.Pods = netip.PrefixFrom(netip.AddrFrom16(base), 64-nodeBits)
+		s.Pods = []netip.Prefix{netip.PrefixFrom(netip.AddrFrom16(base), 64-nodeBits)}
 		base[6] = 0xff
-		s.Services = netip.PrefixFrom(netip.AddrFrom16(base), 112)
+		s.Services = []netip.Prefix{netip.PrefixFrom(netip.AddrFrom16(base), 112)}
+	}
+	if s.IPv6 && !s.dualStack() {
 		return nil
 	}
 	taken := s.networks()
-	s.Pods = freeRange(24-nodeBits, taken)
-	s.Services = freeRange(28-nodeBits, append(taken, s.Pods))
-	if !s.Pods.IsValid() || !s.Services.IsValid() {
+	pods := freeRange(24-nodeBits, taken)
+	services := freeRange(28-nodeBits, append(taken, pods))
+	if !pods.IsValid() || !services.IsValid() {
 		return errors.New("cannot find private ranges for pods and Services that do not overlap the servers' networks; check the prefix lengths in the inventory")
+	}
+	s.Pods, s.Services = append(s.Pods, pods), append(s.Services, services)
+	if !s.IPv6 {
+		slices.Reverse(s.Pods)
+		slices.Reverse(s.Services)
 	}
 	return nil
 }
@@ -59,6 +66,10 @@ func (s *site) networks() []netip.Prefix {
 		for _, a := range server.Addresses {
 			add(a.Address.Addr(), a.Address.Bits())
 		}
+	}
+	for _, r := range s.onLink() {
+		add(r.First, r.First.BitLen())
+		add(r.Last, r.Last.BitLen())
 	}
 	for _, hostPort := range []string{s.Serve, s.Endpoint} {
 		host, _, _ := net.SplitHostPort(hostPort)

@@ -20,7 +20,7 @@ import (
 // Options describe the user's site. Only Name, ID and AgentFrom are required.
 type Options struct {
 	Name, ID string
-	// Platform defaults to static with an inventory, and to packet without one.
+	// Platform defaults to static with an inventory, and to packet without one, or to auto for a LAN.
 	Platform  string
 	Inventory []inventory.Server
 	// Servers and ControlPlanes are derived if they are 0.
@@ -29,14 +29,17 @@ type Options struct {
 	AgentFrom              string
 	Architecture           string // empty for all
 	SSHKeys                []string
+	// VIPs and Pool are addresses in the servers' subnet. The first VIP is the endpoint.
+	VIPs []netip.Addr
+	Pool []Range
+	// NodePool adds a pool with the nodes' own addresses.
+	NodePool bool
 }
 
 // File is a generated cluster file.
 type File struct {
 	Text     []byte
 	Warnings []string
-	// NeedsEndpoint means that the user must replace the endpoint with that of a load balancer.
-	NeedsEndpoint bool
 }
 
 // Platforms are the values of spec.platform.
@@ -48,13 +51,13 @@ var Platforms = []string{
 //go:embed cluster.yaml.tmpl
 var source string
 
-var layout = template.Must(template.New("cluster").Funcs(template.FuncMap{"quote": strconv.Quote, "list": list}).Parse(source))
+var layout = template.Must(template.New("cluster").Funcs(template.FuncMap{"quote": strconv.Quote, "list": list[string], "ranges": list[netip.Prefix]}).Parse(source))
 
 // list returns a YAML list of quoted values, so that a name such as 007 or null remains a string.
-func list(values []string) string {
+func list[T any](values []T) string {
 	var quoted []string
 	for _, v := range values {
-		quoted = append(quoted, strconv.Quote(v))
+		quoted = append(quoted, strconv.Quote(fmt.Sprint(v)))
 	}
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
@@ -68,8 +71,10 @@ type site struct {
 	AllWorkloads   bool
 	IPv6           bool
 	Discovery      []string
-	Pods, Services netip.Prefix
-	ElasticIP      string // host prefix of the endpoint, if the control planes announce it
+	Pods, Services []netip.Prefix // the first family first
+	Public         bool           // the servers have only public addresses
+	AlsoPublic     bool           // each server has a public and a private address
+	ElasticIP      string         // host prefix of the endpoint, if the control planes announce it
 	Trusted        []string
 	ForceFirewall  bool
 }
@@ -80,14 +85,18 @@ func New(o Options) (File, error) {
 	if err := s.count(); err != nil {
 		return File{}, err
 	}
-	if o.Platform == "" && o.Inventory == nil && o.Serve == "" && o.Endpoint == "" {
+	switch {
+	case o.Platform != "":
+	case o.Inventory != nil:
+		s.Platform = cluster.PlatformStatic
+	case len(o.onLink()) > 0 || o.NodePool:
+		s.Platform = cluster.PlatformAuto
+	case o.Serve == "" && o.Endpoint == "":
 		return s.rack()
+	default:
+		s.Platform = cluster.PlatformPacket
 	}
-	if o.Inventory != nil {
-		s.Platform = cmp.Or(o.Platform, cluster.PlatformStatic)
-	}
-	s.Platform = cmp.Or(s.Platform, cluster.PlatformPacket)
-	if err := cmp.Or(s.describeServers(), s.chooseRanges()); err != nil {
+	if err := cmp.Or(s.describeServers(), s.checkLink(), s.chooseRanges()); err != nil {
 		return File{}, err
 	}
 	s.chooseEndpoint()
@@ -155,20 +164,28 @@ func (s *site) describeServers() error {
 			s.Examples = append(s.Examples, i+1)
 		}
 	}
+	s.Public = s.Inventory != nil && !slices.ContainsFunc(s.Inventory, inventory.Server.HasPrivate)
+	s.AlsoPublic = s.Inventory != nil && !s.Public && !slices.ContainsFunc(s.Inventory, func(server inventory.Server) bool {
+		return !slices.ContainsFunc(server.Addresses, func(a cluster.StaticAddress) bool { return a.Public })
+	})
 	lacks := func(ipv6 bool) int {
 		return slices.IndexFunc(s.Inventory, func(server inventory.Server) bool {
-			_, ok := server.Private(ipv6)
+			_, ok := server.NodeAddress(ipv6)
 			return !ok
 		})
 	}
 	no4, no6 := lacks(false), lacks(true)
 	if no4 >= 0 && no6 >= 0 {
-		return fmt.Errorf("%s has no private IPv4 address and %s has no private IPv6 address; give all servers in the inventory an address in the same family", s.Inventory[no4].Name, s.Inventory[no6].Name)
+		kind := map[bool]string{false: cluster.AddressPrivate, true: cluster.AddressPublic}[s.Public]
+		return fmt.Errorf("%s has no %s IPv4 address and %s has no %[2]s IPv6 address; give all servers in the inventory an address in the same family", s.Inventory[no4].Name, kind, s.Inventory[no6].Name)
 	}
 	s.IPv6 = no4 >= 0
+	if lan := s.onLink(); s.Inventory == nil && len(lan) > 0 {
+		s.IPv6 = !slices.ContainsFunc(lan, func(r Range) bool { return r.First.Is4() })
+	}
 	var eligible, others []string
 	for _, server := range s.Inventory {
-		a, _ := server.Private(s.IPv6)
+		a, _ := server.NodeAddress(s.IPv6)
 		if slices.Contains(s.Eligible, server.Name) {
 			eligible = append(eligible, a.String())
 		} else {
@@ -181,9 +198,13 @@ func (s *site) describeServers() error {
 	return nil
 }
 
-// chooseEndpoint decides how clients reach the API server if --endpoint is not set.
+// chooseEndpoint decides how clients reach the API server if --endpoint is not set. If it leaves
+// Endpoint empty, the endpoint is local, except for a single control plane in a rack with BGP.
 func (s *site) chooseEndpoint() {
-	if s.Endpoint != "" || s.ControlPlanes == 1 {
+	if len(s.VIPs) > 0 {
+		s.Endpoint = netip.AddrPortFrom(s.VIPs[0], 6443).String()
+	}
+	if s.Endpoint != "" || s.ControlPlanes == 1 || !s.UsesBGP() {
 		return
 	}
 	example := netip.MustParseAddr("198.51.100.92")
@@ -191,12 +212,14 @@ func (s *site) chooseEndpoint() {
 		example = netip.MustParseAddr("2001:db8::92")
 	}
 	s.Endpoint = netip.AddrPortFrom(example, 6443).String()
-	if s.Platform == cluster.PlatformPacket { // its metadata has everything that BGP needs
-		s.ElasticIP = netip.PrefixFrom(example, example.BitLen()).String()
-	} else {
-		s.NeedsEndpoint = true
-	}
+	s.ElasticIP = netip.PrefixFrom(example, example.BitLen()).String()
 }
+
+// OnLAN reports whether the options show that the servers share a layer 2 network.
+func (s site) OnLAN() bool { return len(s.onLink()) > 0 }
+
+// UsesBGP reports whether the site is a rack whose metadata has everything that BGP needs.
+func (s site) UsesBGP() bool { return s.Platform == cluster.PlatformPacket && !s.OnLAN() && !s.Public }
 
 // KubernetesVersion returns the version in cluster.Template, so that every variant has the same one.
 func (site) KubernetesVersion() string {

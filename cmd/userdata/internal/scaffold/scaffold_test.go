@@ -62,11 +62,14 @@ func TestEveryVariantIsValid(t *testing.T) {
 				t.Run(fmt.Sprintf("%s,%s,%s", platform, name, endpoint), func(t *testing.T) {
 					file, spec := generate(t, Options{Platform: platform, Inventory: list, Endpoint: endpoint, Serve: "172.24.0.5:8080", Architecture: "arm64"})
 					packet, want := spec.Platform == cluster.PlatformPacket, 0
-					shared := endpoint == "" && name != "one"
+					shared := endpoint == "" && name != "one" && packet
+					if local := spec.Kubernetes.Endpoint.Local; local != (endpoint == "" && !packet) {
+						t.Errorf("local endpoint: %t", local)
+					}
 					for _, n := range []struct {
 						applies bool
 						lines   int
-					}{{packet, 1}, {shared, 1}, {shared && packet, 1}, {list == nil && platform == "hetzner", 1}, {list == nil && platform == "static", 5}} {
+					}{{packet, 1}, {shared, 2}, {list == nil && platform == "hetzner", 1}, {list == nil && platform == "static", 5}} {
 						if n.applies {
 							want += n.lines
 						}
@@ -148,11 +151,11 @@ func TestRangesAvoidTheSiteAndLeaveRoom(t *testing.T) {
 			addresses = append(addresses, cluster.StaticAddress{Address: netip.PrefixFrom(a, rapid.IntRange(8, 32).Draw(t, "length"))})
 		}
 		s.Inventory = []inventory.Server{{Addresses: addresses}}
-		if err := s.chooseRanges(); err != nil || s.Pods.Overlaps(s.Services) || 1<<(24-s.Pods.Bits()) < 2*s.Servers {
+		if err := s.chooseRanges(); err != nil || s.Pods[0].Overlaps(s.Services[0]) || 1<<(24-s.Pods[0].Bits()) < 2*s.Servers {
 			t.Fatalf("pods %s, Services %s, %v", s.Pods, s.Services, err)
 		}
 		for _, a := range addresses {
-			if a.Address.Overlaps(s.Pods) || a.Address.Overlaps(s.Services) {
+			if a.Address.Overlaps(s.Pods[0]) || a.Address.Overlaps(s.Services[0]) {
 				t.Fatalf("%s overlaps %s or %s", a.Address, s.Pods, s.Services)
 			}
 		}

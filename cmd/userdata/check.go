@@ -25,7 +25,7 @@ var checkCommand = cli.Command{
 	Help: `Validates a cluster file. Each problem is printed to stderr as
 FILE:LINE:COL: PATH: MESSAGE (HINT), with its position marked in the source line.
 Warnings do not prevent the file from being used.
-If there are no errors, a summary is printed: servers, quorum and user-data size.
+If there are no errors, a summary is printed: servers, quorum, addresses and user-data size.
 
 Use --join if the cluster has already formed. In that case, the file can specify more
 control planes than founding servers.
@@ -140,25 +140,29 @@ func show(w io.Writer, problems []cluster.Problem) (errs int) {
 
 // summary is what a good cluster file comes to.
 type summary struct {
-	Name          string   `json:"name"`
-	Servers       int      `json:"servers"`
-	ControlPlanes int      `json:"controlPlanes"`
-	Electors      int      `json:"electors"`             // N: servers that vote
-	Quorum        int      `json:"quorum"`               // q
-	MayBeAbsent   int      `json:"mayBeAbsent"`          // N - q
-	MayBeFaulty   int      `json:"mayBeFaulty"`          // 2q - N - 1: wiped and surplus servers
-	Bytes         int      `json:"bytes"`                // of the user-data
-	Limit         int      `json:"limit"`                // of the platform
-	AgentURLs     int      `json:"agentURLs"`            // 0: servers do not download it
-	AgentPinned   []string `json:"agentPinned"`          // architectures with a sha256
-	Locked        int      `json:"locked"`               // artifacts that servers install by the lock file; 0: none
-	Kubernetes    string   `json:"kubernetes"`           // version
-	Endpoint      string   `json:"endpoint"`             // empty: the first control plane's own address
-	Announced     bool     `json:"announced"`            // by the control planes
-	PodRanges     []string `json:"podRanges"`            //
-	ServiceRanges []string `json:"serviceRange"`         //
-	PodNetwork    string   `json:"podNetwork,omitempty"` // that muster installs
-	Join          string   `json:"join,omitempty"`       // CA of the cluster that servers with this file join
+	Name          string           `json:"name"`
+	Servers       int              `json:"servers"`
+	ControlPlanes int              `json:"controlPlanes"`
+	Electors      int              `json:"electors"`                // N: servers that vote
+	Quorum        int              `json:"quorum"`                  // q
+	MayBeAbsent   int              `json:"mayBeAbsent"`             // N - q
+	MayBeFaulty   int              `json:"mayBeFaulty"`             // 2q - N - 1: wiped and surplus servers
+	Bytes         int              `json:"bytes"`                   // of the user-data
+	Limit         int              `json:"limit"`                   // of the platform
+	AgentURLs     int              `json:"agentURLs"`               // 0: servers do not download it
+	AgentPinned   []string         `json:"agentPinned"`             // architectures with a sha256
+	Locked        int              `json:"locked"`                  // artifacts that servers install by the lock file; 0: none
+	Kubernetes    string           `json:"kubernetes"`              // version
+	Endpoint      string           `json:"endpoint"`                // empty: the first control plane's own address
+	Announced     bool             `json:"announced"`               // by the control planes
+	PodRanges     []string         `json:"podRanges"`               //
+	ServiceRanges []string         `json:"serviceRange"`            //
+	PodNetwork    string           `json:"podNetwork,omitempty"`    // that muster installs
+	Join          string           `json:"join,omitempty"`          // CA of the cluster that servers with this file join
+	EndpointVia   string           `json:"endpointVia,omitempty"`   // bgp, link, local or external
+	NodeAddress   string           `json:"nodeAddress,omitempty"`   // public, if the servers use their public addresses
+	PodEncryption string           `json:"podEncryption,omitempty"` // wireguard
+	Addresses     []addressHolders `json:"addresses,omitempty"`     // Elastic IPs and pools
 	formed        bool
 	agentFrom     string
 	endpointHost  string // the server that the endpoint points to
@@ -190,7 +194,13 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 		idle:      c.Spec.Servers.Expect == c.Spec.Servers.ControlPlanes && c.Spec.Servers.Workloads != cluster.WorkloadsAll,
 		Announced: c.Spec.Network.BGP.HoldsControlPlanes(), PodNetwork: c.Spec.Network.PodNetwork, Join: c.Spec.Join.CA,
 	}
-	s.endpointHost = cmp.Or(c.Spec.EndpointServer(), onlyAnnouncer(c.Spec))
+	servers, err := describedServers(c.Spec)
+	if err != nil {
+		return summary{}, err
+	}
+	s.EndpointVia, s.NodeAddress, s.PodEncryption = endpointVia(c.Spec), c.Spec.Network.NodeAddress, c.Spec.Network.PodEncryption
+	s.Announced, s.Addresses = s.Announced || s.EndpointVia == cluster.ViaLink, holdersOf(c.Spec.Network, servers)
+	s.endpointHost = cmp.Or(c.Spec.EndpointServer(), onlyAnnouncer(c.Spec), onlyHolder(c.Spec, s.Addresses))
 	for arch := range c.Spec.Agent.SHA256 {
 		s.AgentPinned = append(s.AgentPinned, arch)
 	}
@@ -250,6 +260,8 @@ func check(s cli.Streams, file, lockFile string, formed bool, platform userdata.
 	return nil
 }
 
+const publicServers = "use their public addresses; the firewall admits only members"
+
 // String is the summary for people.
 func (s summary) String() string {
 	var b strings.Builder
@@ -274,21 +286,36 @@ func (s summary) String() string {
 		line("join", "servers configured with this file join the cluster with CA %s", s.Join)
 	}
 	line("kubernetes", "%s, pods %s, services %s", s.Kubernetes, strings.Join(s.PodRanges, " "), strings.Join(s.ServiceRanges, " "))
-	switch s.PodNetwork {
-	case cluster.PodNetworkFlannel:
+	if s.NodeAddress == cluster.AddressPublic {
+		line("servers", publicServers)
+	}
+	switch {
+	case s.PodEncryption != "":
+		line("network", "flannel, encrypted with WireGuard; NetworkPolicies are not enforced")
+	case s.PodNetwork == cluster.PodNetworkFlannel:
 		line("network", "flannel; NetworkPolicies require calico or your own pod network")
-	case cluster.PodNetworkCalico:
+	case s.PodNetwork == cluster.PodNetworkCalico:
 		line("network", "calico, with NetworkPolicy support")
 	}
 	switch {
 	case s.Endpoint == "":
-		line("endpoint", "the control plane's private address")
+		line("endpoint", "the control plane's %s address", cmp.Or(s.NodeAddress, cluster.AddressPrivate))
 	case s.endpointHost != "":
 		line("endpoint", "%s, on server %s only (no failover)", s.Endpoint, s.endpointHost)
-	case s.Announced:
+	case s.EndpointVia == viaLocal:
+		line("endpoint", "%s, a cluster-local name for all control planes", s.Endpoint)
+	case s.EndpointVia == cluster.ViaLink:
+		line("endpoint", "%s, held by one control plane at a time", s.Endpoint)
+	case s.EndpointVia == cluster.ViaBGP:
 		line("endpoint", "%s, announced by the control planes", s.Endpoint)
 	default:
 		line("endpoint", "%s, managed externally (for example, by a load balancer)", s.Endpoint)
+	}
+	if key := "addresses"; !onlyBGP(s.Addresses) {
+		for _, h := range s.Addresses {
+			line(key, "%s", h.sentence())
+			key = ""
+		}
 	}
 	switch {
 	case s.AgentURLs > 0:

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
@@ -20,8 +21,9 @@ var planCommand = cli.Command{
 	Name: "plan", Args: "[-f FILE] [--lock FILE] [-o text|json]", Words: cli.Any,
 	Summary: "preview server roles, and what happens if some servers never boot",
 	Help: `Previews the cluster that a cluster file describes: the role of each server, how many
-servers must be up before the cluster forms, the listening ports, and the routes and BGP
-sessions. Also shows what happens, and what to do, if some servers never boot.
+servers must be up before the cluster forms, the listening ports, the addresses that each
+server can hold, and any routes and BGP sessions.
+Also shows what happens, and what to do, if some servers never boot.
 Values that depend on server metadata are marked as such.
 
 Examples:
@@ -83,7 +85,13 @@ type forecast struct {
 	// NodeRanges are the pod ranges for which the file sets nodePrefixLength.
 	NodeRanges []nodeRangePlan `json:"nodeRanges,omitempty"`
 
+	// EndpointVia is bgp, link, local or external.
+	EndpointVia   string `json:"endpointVia,omitempty"`
+	NodeAddress   string `json:"nodeAddress,omitempty"`   // public, if the servers use their public addresses
+	PodEncryption string `json:"podEncryption,omitempty"` // wireguard
+
 	onlyAnnouncer string
+	holders       []addressHolders
 }
 
 type nodeRangePlan struct {
@@ -99,6 +107,8 @@ type memberPlan struct {
 	Private  string        `json:"private"`
 	Routes   []routePlan   `json:"routes"`
 	Sessions []sessionPlan `json:"sessions"`
+	// Holds are the addresses that the server can hold or announce, in any role that it can have.
+	Holds []sharedAddress `json:"holds,omitempty"`
 
 	sessionsAs member.Role // only then it has them, where its role is open
 }
@@ -122,12 +132,17 @@ type elasticIPPlan struct {
 	Address   string `json:"address"`
 	On        string `json:"on"`
 	Announces string `json:"announces"` // builtin, kube-vip or none
+	Via       string `json:"via"`
 }
 
 type poolPlan struct {
 	Name      string   `json:"name"`
 	Addresses []string `json:"addresses"`
 	Announces string   `json:"announces"` // builtin, metallb, calico or cilium
+	Via       string   `json:"via"`
+	Of        string   `json:"of,omitempty"` // with via: nodes
+
+	ranges []string
 }
 
 type listenPlan struct {
@@ -150,7 +165,7 @@ type absentPlan struct {
 	Note       string          `json:"note,omitempty"` // what may be otherwise
 }
 
-const either = "control-plane or worker"
+const either, noRoutes = "control-plane or worker", "none"
 
 func foretell(c cluster.Cluster) (forecast, error) {
 	e := election.FromSpec(c.Spec)
@@ -161,18 +176,24 @@ func foretell(c cluster.Cluster) (forecast, error) {
 		Members: []memberPlan{}, Absent: []absentPlan{}, ElasticIPs: []elasticIPPlan{}, Pools: []poolPlan{}, Eligible: strings.TrimPrefix(plan.WhoIsEligible(c.Spec.Servers.Eligible), "spec.servers.eligible selects "),
 		Routes: "to each router in the metadata (peer_ips), via the private gateway, from the private address",
 	}
-	f.onlyAnnouncer = onlyAnnouncer(c.Spec)
-	f.EndpointServer = cmp.Or(c.Spec.EndpointServer(), f.onlyAnnouncer)
+	network := c.Spec.Network
+	servers, err := describedServers(c.Spec)
+	if err != nil {
+		return f, err
+	}
+	f.foretellMembers(c.Spec, servers)
+	f.EndpointVia, f.NodeAddress, f.PodEncryption = endpointVia(c.Spec), network.NodeAddress, network.PodEncryption
+	f.onlyAnnouncer, f.holders = onlyAnnouncer(c.Spec), holdersOf(network, servers)
+	f.EndpointServer = cmp.Or(c.Spec.EndpointServer(), f.onlyAnnouncer, onlyHolder(c.Spec, f.holders))
 	for _, p := range c.Spec.Kubernetes.PodSubnets {
 		if length := c.Spec.Kubernetes.NodePrefixLength.For(p); length != 0 {
 			f.NodeRanges = append(f.NodeRanges, nodeRangePlan{p.String(), length, 1 << (length - p.Bits())})
 		}
 	}
-	if c.Spec.Platform == cluster.PlatformStatic {
+	if !usesBGP(c.Spec) {
+		f.Routes = noRoutes
+	} else if c.Spec.Platform == cluster.PlatformStatic {
 		f.Routes = "to each router in bgpNeighbors that is not on-link, via the private gateway, from the private address"
-		if err := f.foretellMembers(c.Spec); err != nil {
-			return f, err
-		}
 	}
 	if c.Spec.Join.CA == "" {
 		f.foretellAbsence(e, c.Spec)
@@ -182,44 +203,46 @@ func foretell(c cluster.Cluster) (forecast, error) {
 		if l.Last != l.First {
 			ports = fmt.Sprintf("%d-%d", l.First, l.Last)
 		}
+		if l.At == cluster.AtPrivate && f.NodeAddress == cluster.AddressPublic {
+			l.At = "public address"
+		}
 		f.Listens = append(f.Listens, listenPlan{ports, l.Protocol, l.At, l.Program, l.What, l.ControlPlanes, l.Guarded && c.Spec.Network.Firewall.Mode != cluster.FirewallOff})
 	}
-	for _, ip := range c.Spec.Network.ElasticIPs {
-		f.ElasticIPs = append(f.ElasticIPs, elasticIPPlan{ip.Address.String(), ip.On, c.Spec.Network.BGP.ControlPlane})
+	f.foretellAddresses(network)
+	return f, nil
+}
+
+func (f *forecast) foretellAddresses(n cluster.Network) {
+	for _, ip := range n.ElasticIPs {
+		e := elasticIPPlan{ip.Address.String(), ip.On, n.BGP.ControlPlane, ip.Reached()}
+		if e.Via == cluster.ViaLink {
+			e.Announces = cluster.SpeakerBuiltin
+		}
+		f.ElasticIPs = append(f.ElasticIPs, e)
 	}
-	for _, p := range c.Spec.Network.LoadBalancer.Pools {
-		pool := poolPlan{Name: p.Name, Announces: c.Spec.Network.BGP.Services}
+	for _, p := range n.LoadBalancer.Pools {
+		pool := poolPlan{Name: p.Name, Addresses: []string{}, Announces: n.BGP.Services, Via: p.Reached()}
+		if pool.Via != cluster.ViaBGP {
+			pool.Announces = cluster.ServicesBuiltin
+		}
+		if pool.Via == cluster.ViaNodes {
+			pool.Of = addressKind(n, p)
+		}
+		for _, r := range scaffold.Ranges(p.Addresses) {
+			pool.ranges = append(pool.ranges, r.String())
+		}
 		for _, a := range p.Addresses {
 			pool.Addresses = append(pool.Addresses, a.String())
 		}
 		f.Pools = append(f.Pools, pool)
 	}
-	return f, nil
 }
 
 // foretellMembers says what each described server will be.
-func (f *forecast) foretellMembers(spec cluster.Spec) error {
-	devices := plan.StaticDevices(spec.Static)
-	var may []bool
-	eligible := 0
-	for _, d := range devices {
-		ok, err := plan.Eligible(spec.Servers.Eligible, d)
-		if err != nil {
-			return err
-		}
-		may = append(may, ok)
-		if ok {
-			eligible++
-		}
-	}
-	for i, d := range devices {
-		m := memberPlan{Hostname: d.Hostname, Role: string(member.Worker), Routes: []routePlan{}, Sessions: []sessionPlan{}}
-		switch {
-		case may[i] && eligible <= spec.Servers.ControlPlanes && spec.Join.CA == "":
-			m.Role = string(member.ControlPlane)
-		case may[i]:
-			m.Role = either
-		}
+func (f *forecast) foretellMembers(spec cluster.Spec, servers []describedServer) {
+	for _, s := range servers {
+		d := s.Device
+		m := memberPlan{Hostname: d.Hostname, Role: s.role, Holds: s.holds, Routes: []routePlan{}, Sessions: []sessionPlan{}}
 		if a, ok := d.Private(spec.Kubernetes.Families()[0]); ok {
 			m.Private = a.Prefix.Addr().String()
 		}
@@ -229,7 +252,6 @@ func (f *forecast) foretellMembers(spec cluster.Spec) error {
 		m.addSessions(spec, d)
 		f.Members = append(f.Members, m)
 	}
-	return nil
 }
 
 // addSessions says with which routers muster's speaker on a server talks.
@@ -266,8 +288,7 @@ func ignoredCustomerIP(d device.Device, p plan.Peer) string {
 // onlyAnnouncer returns the only possible control plane that has routers to announce the endpoint to.
 // It returns "" if there are several, or if that is not known before boot.
 func onlyAnnouncer(spec cluster.Spec) string {
-	address, _ := spec.Kubernetes.Endpoint.Addr()
-	if spec.Platform != cluster.PlatformStatic || spec.Kubernetes.Endpoint.External || !address.IsValid() ||
+	if spec.Platform != cluster.PlatformStatic || endpointVia(spec) != cluster.ViaBGP ||
 		spec.Network.BGP.ControlPlane == cluster.SpeakerNone || spec.Servers.ControlPlanes < 2 || spec.Join.CA != "" {
 		return ""
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
@@ -42,8 +43,20 @@ func (f forecast) writeMembers(b *strings.Builder) {
 		return
 	}
 	rows := [][]string{{"SERVER", "ROLE", "ADDRESS"}}
+	showHolds := !onlyBGP(f.holders)
+	if showHolds {
+		rows[0] = append(rows[0], "CAN HOLD")
+	}
 	for _, m := range f.Members {
-		rows = append(rows, []string{m.Hostname, m.Role, m.Private})
+		row := []string{m.Hostname, m.Role, m.Private}
+		if showHolds {
+			var holds []string
+			for _, a := range m.Holds {
+				holds = append(holds, a.String())
+			}
+			row = append(row, cmp.Or(strings.Join(holds, ", "), "-"))
+		}
+		rows = append(rows, row)
 	}
 	b.WriteString("\n")
 	table(b, rows)
@@ -80,6 +93,8 @@ func (f forecast) writeQuorum(b *strings.Builder) {
 	}
 	if k := f.ControlPlanes; f.onlyAnnouncer != "" {
 		fmt.Fprintf(b, "There is no failover: only %s has BGP neighbours to announce the endpoint to, so the API is unreachable while that server is down.\n", f.onlyAnnouncer)
+	} else if f.EndpointVia == cluster.ViaLink && f.EndpointServer != "" {
+		fmt.Fprintf(b, "There is no failover: only %s is in the endpoint's subnet, so the API is unreachable while that server is down.\n", f.EndpointServer)
 	} else if k > 1 && f.EndpointServer != "" {
 		fmt.Fprintf(b, "There is no failover: the endpoint points to %s, so the API is unreachable while that server is down.\n", f.EndpointServer)
 	} else if k > 1 {
@@ -129,26 +144,53 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 	b.WriteString("\n")
 	switch {
 	case f.Endpoint == "":
-		b.WriteString("endpoint: the control plane's private address\n")
+		fmt.Fprintf(b, "endpoint: the control plane's %s address\n", cmp.Or(f.NodeAddress, cluster.AddressPrivate))
+	case f.EndpointVia == viaLocal:
+		fmt.Fprintf(b, "endpoint: %s, a name in /etc/hosts on every server; it leads to the API server on a control plane, and to a balancer for all control planes on a worker\n", f.Endpoint)
+		b.WriteString("clients outside the cluster: connect to the address of a control plane, or add the name to your DNS\n")
 	default:
 		fmt.Fprintf(b, "endpoint: %s\n", f.Endpoint)
+	}
+	if f.NodeAddress == cluster.AddressPublic {
+		b.WriteString("servers: " + publicServers + "\n")
+	}
+	if f.PodEncryption != "" {
+		b.WriteString("pod traffic: encrypted with WireGuard\n")
 	}
 	for _, r := range f.NodeRanges {
 		fmt.Fprintf(b, "%s: for pods, a /%d for each of up to %s\n", r.Pods, r.PrefixLength, count(r.Nodes, "node"))
 	}
 	for _, ip := range f.ElasticIPs {
+		if ip.Via == cluster.ViaLink {
+			fmt.Fprintf(b, "%s: held on the link by one control plane at a time, whose API server is healthy\n", ip.Address)
+			continue
+		}
 		announces := map[string]string{
 			cluster.SpeakerBuiltin: "announced by muster-announce", cluster.SpeakerKubeVIP: "announced by kube-vip", cluster.SpeakerNone: "not announced",
 		}[ip.Announces]
 		fmt.Fprintf(b, "%s: assigned to lo on each control plane whose API server is healthy, %s\n", ip.Address, announces)
 	}
 	for _, p := range f.Pools {
+		switch p.Via {
+		case cluster.ViaNodes:
+			fmt.Fprintf(b, "the nodes' %s addresses: for Services, from pool %s; each port can be used by only one Service\n", p.Of, p.Name)
+			continue
+		case cluster.ViaLink:
+			fmt.Fprintf(b, "%s: for Services, from pool %s, each held on the link by one server at a time\n", strings.Join(p.ranges, " "), p.Name)
+			continue
+		}
 		announces := "announced by muster-announce"
 		if p.Announces != cluster.ServicesBuiltin {
 			announces = "announced by " + p.Announces + ", which you install"
 		}
 		fmt.Fprintf(b, "%s: for Services, from pool %s, %s\n", strings.Join(p.Addresses, " "), p.Name, announces)
 	}
+	if f.Routes != noRoutes {
+		f.writeRouting(b)
+	}
+}
+
+func (f forecast) writeRouting(b *strings.Builder) {
 	routes := [][]string{{"ROUTE TO", "VIA", "SRC", "ON"}}
 	sessions := [][]string{{"BGP SESSION TO", "AS", "FROM", "AS", "SERVER"}}
 	for _, m := range f.Members {

@@ -48,6 +48,9 @@ func (s Spec) Listeners() []Listener {
 			Listener{PortRange{port, port}, "udp", AtEvery, name, "pod traffic (VXLAN)", false, !slices.Contains(s.Kubernetes.Families(), 6)},
 			Listener{PortRange{health, health}, "tcp", AtLoopback, name, "health", false, false})
 	}
+	if port := s.Ports.LinkPort(); s.Network.UsesLink() {
+		all = append(all, Listener{PortRange{port, port}, "udp", AtEvery, "muster-link", "broadcasts about the addresses on the link", len(s.Network.LoadBalancer.PoolsVia(ViaLink)) == 0, false})
+	}
 	return byPort(all)
 }
 

@@ -322,6 +322,9 @@ func (v *validator) ports() {
 		}
 		seen[e.port] = e.key
 	}
+	if port := p.LinkPort(); port == v.Spec.Network.Flannel.Port && v.Spec.Network.UsesLink() {
+		v.errorf("spec.network.flannel.port", "remove it, or use a free port", "port %d is already used by ports.link", port)
+	}
 	// The default is free for other uses in a cluster without addresses on the link.
 	if other := seen[defaultLinkPort]; p.Link == 0 && other != "" && v.Spec.Network.UsesLink() {
 		v.errorf(at+other, fmt.Sprintf("set %slink: %d", at, v.Spec.sparePort(defaultLinkPort)), "port %d is the default of ports.link", defaultLinkPort)

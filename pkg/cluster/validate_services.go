@@ -116,7 +116,7 @@ func (v *validator) services() {
 		}
 		if why != "" {
 			v.warnf(bgpAt+".services", remedy, "Services will not be announced until a worker joins: every server is a control plane, %s", why)
-		} else if routed < len(pools) && v.Spec.Servers.Workloads != WorkloadsAll {
+		} else if len(v.Spec.Network.LoadBalancer.PoolsVia(ViaLink)) > 0 && v.Spec.Servers.Workloads != WorkloadsAll {
 			v.warnf(at, "set spec.servers.workloads: all", "Services will be unreachable until a worker joins: every server is a control plane, and kubeadm excludes control planes from load balancers")
 		}
 	}

@@ -17,7 +17,7 @@ import (
 func TestCookbook(t *testing.T) {
 	long(t, "five formations")
 	pages, err := filepath.Glob("../../docs/cookbook/[a-z]*.md")
-	if len(pages) != 5 {
+	if len(pages) != 8 {
 		t.Fatalf("the guides are %v (%v)", pages, err)
 	}
 	for _, page := range pages {
@@ -28,6 +28,9 @@ func TestCookbook(t *testing.T) {
 			guide, problems := cluster.Parse(page, []byte(file))
 			if err := errors.Join(err, cluster.Err(problems)); err != nil {
 				t.Fatal(err)
+			}
+			if guide.Spec.Network.UsesLink() || guide.Spec.Kubernetes.Endpoint.Local {
+				t.Skip("testGuide moves a file into a rack with BGP, which this recipe does not use")
 			}
 			testGuide(t, guide)
 		})

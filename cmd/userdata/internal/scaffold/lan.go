@@ -24,6 +24,23 @@ func (r Range) overlaps(o Range) bool {
 	return r.First.Compare(o.Last) <= 0 && o.First.Compare(r.Last) <= 0
 }
 
+// Ranges joins consecutive prefixes into ranges, as users write them.
+func Ranges(prefixes []netip.Prefix) (ranges []Range) {
+	for _, p := range prefixes {
+		octets := p.Addr().AsSlice()
+		for bit := p.Bits(); bit < p.Addr().BitLen(); bit++ {
+			octets[bit/8] |= 0x80 >> (bit % 8)
+		}
+		last, _ := netip.AddrFromSlice(octets)
+		if n := len(ranges); n > 0 && ranges[n-1].Last.Next() == p.Addr() {
+			ranges[n-1].Last = last
+		} else {
+			ranges = append(ranges, Range{p.Addr(), last})
+		}
+	}
+	return ranges
+}
+
 // ParseVIP reads an address. It ignores a prefix length, which keepalived's users are used to writing.
 func ParseVIP(text string) (netip.Addr, error) {
 	text = strings.TrimSpace(text)
@@ -44,12 +61,7 @@ func ParseRange(text string) (Range, error) {
 		if p != p.Masked() {
 			return Range{}, fmt.Errorf("has host bits set; use %s, or the form FIRST-LAST", p.Masked())
 		}
-		last := p.Addr().AsSlice()
-		for bit := p.Bits(); bit < p.Addr().BitLen(); bit++ {
-			last[bit/8] |= 0x80 >> (bit % 8)
-		}
-		end, _ := netip.AddrFromSlice(last)
-		text = p.Addr().String() + "-" + end.String()
+		text = Ranges([]netip.Prefix{p})[0].String()
 	}
 	from, to, isRange := strings.Cut(text, "-")
 	if !isRange {

@@ -11,6 +11,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/onlink"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/servingcerts"
@@ -41,6 +42,7 @@ type Machine struct {
 	Addons     Addons
 	Directory  Directory
 	Speaker    Speaker
+	Link       Link // nil disables addresses with `via: link`
 	Health     Health
 	Clock      Clock
 	Outward    Outward // nil disables progress notifications
@@ -73,6 +75,7 @@ type Agent struct {
 	rollout    rollout.Components
 	routing    routing.Components
 	elasticIPs *elasticip.Holder
+	link       *onlink.Controller
 	joinPolicy joinpolicy.Components
 	membership membership.Components
 	formation  formation.Components
@@ -102,12 +105,13 @@ func New(m Machine) *Agent {
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
 	})
+	a.link = onlink.New(s, onlink.Deps{Link: m.Link, Health: m.Health, EtcdDiverged: etcdDiverged})
 	a.routing = routing.New(s, routing.Deps{
-		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Journal: m.Journal,
+		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Link: a.link, Journal: m.Journal,
 		Pods: k, Services: k, Assigner: m.Assigner, Servers: servers,
 	})
 	a.elasticIPs = elasticip.New(s, elasticip.Deps{
-		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, EtcdDiverged: etcdDiverged,
+		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, StopLink: a.link.Stop, EtcdDiverged: etcdDiverged,
 	})
 	a.joinPolicy = joinpolicy.New(s, joinpolicy.Deps{TPM: m.TPM})
 	a.membership = membership.New(s, membership.Deps{
@@ -117,7 +121,7 @@ func New(m Machine) *Agent {
 	a.formation = formation.New(s, formation.Deps{Journal: m.Journal, CAs: k, Kubeadm: k, Etcd: k, Version: a.rollout.Version.Install, Servers: servers})
 	a.upkeep = upkeep.New(s, upkeep.Deps{
 		Host: host, Certificates: m.Certificates, CAs: k, Names: k, Encryption: m.Encryption, Revisions: m.Revisions, Health: k,
-		Turns: a.turns, Servers: servers, SuspendIPs: a.elasticIPs.Suspend, AgentOnTrial: a.rollout.Agent.OnTrial,
+		Turns: a.turns, Servers: servers, SuspendIPs: a.elasticIPs.Suspend, Yield: a.link.Yield, AgentOnTrial: a.rollout.Agent.OnTrial,
 	})
 	applier := apply.New(s, apply.Deps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.Spec, Servers: servers})
 	a.restore = etcdrestore.New(s, etcdrestore.Deps{
@@ -127,7 +131,7 @@ func New(m Machine) *Agent {
 	a.serving = servingcerts.New(s, servingcerts.Deps{AdminAPI: m.AdminAPI})
 	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
-		Speaker: a.routing.Announcer, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
+		Speaker: addressUnits{a.routing.Announcer, a.link}, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 		JoinPolicy: a.joinPolicy.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
 		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired,
 	})

@@ -50,6 +50,7 @@ type (
 	Journal           = seam.Journal
 	Kubeadm           = seam.Kubeadm
 	Kubernetes        = seam.Kubernetes
+	Link              = seam.Link
 	MemberKeys        = seam.MemberKeys
 	Metadata          = seam.Metadata
 	Network           = seam.Network

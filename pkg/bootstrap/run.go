@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -142,6 +143,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 		controlPlane := d.Mine || role == member.ControlPlane
 		if !controlPlane {
 			a.elasticIPs.Go(func() { a.routing.Announcer.Run(ctx, false) })
+			a.elasticIPs.Go(func() { a.link.Run(ctx, false) })
 		}
 		a.elasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
 		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
@@ -178,6 +180,12 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	a.elasticIPs.Go(func() { a.elasticIPs.Run(ctx) })
 	a.elasticIPs.Go(func() { a.routing.Announcer.Run(ctx, true) })
 	work.Go(func() error { return a.restore.Repair.Run(ctx, d) })
+	// kubeadm init uses the endpoint, so a server that creates or restores the cluster must be able to hold
+	// it. Any other server may hold it only after it has joined.
+	startLink := sync.OnceFunc(func() { a.elasticIPs.Go(func() { a.link.Run(ctx, true) }) })
+	if _, restores := a.restore.Rebuilder.Pending(); d.Mine || restores || a.session.HasNode() {
+		startLink()
+	}
 	var err error
 	if d.Mine {
 		work.Go(func() error { return a.formation.Node.RecordSealed(ctx) })
@@ -186,6 +194,7 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 		err = a.formation.Node.JoinControlPlane(ctx, work, d)
 	}
 	if err == nil {
+		startLink()
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
 		work.Go(func() error { return a.routing.Assigner.Run(ctx, a.serving.NodeAddresses()) })
 		work.Go(func() error { return a.serving.Run(ctx) })

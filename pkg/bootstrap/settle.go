@@ -77,7 +77,7 @@ func (a *Agent) tryResolveIdentity() (Settled, error) {
 // this server contacts any peer, because that node must never come up, alone or with others.
 func (a *Agent) stopNodeUnits(ctx context.Context) error {
 	return a.session.Board.WaitFor(ctx, "the Kubernetes units from a previous installation to stop", func(ctx context.Context) error {
-		return errors.Join(a.Speaker.Stop(ctx), a.Directory.Stop(ctx), a.Kubernetes.StandDown(ctx))
+		return errors.Join(a.Speaker.Stop(ctx), a.link.Stop(ctx), a.Directory.Stop(ctx), a.Kubernetes.StandDown(ctx))
 	})
 }
 

@@ -77,6 +77,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Directory:    directoryUnit{units: units, Client: directory.NewClient(layout.DirectorySock), data: layout.Directory, plan: layout.DirectoryPlan, port: c.Spec.Ports.Directory, state: id.current},
 		Assigner:     newAssigner(c.Spec, log),
 		Speaker:      speaker{units: units, Client: announce.NewClient(layout.AnnounceSock), plan: layout.AnnouncePlan},
+		Link:         newLinkUnit(units, log),
 		Health:       healthFor(c.Spec),
 		Clock:        clock{},
 		Revisions:    revised,

@@ -18,12 +18,8 @@ import (
 // speaker runs the BGP speaker's unit and talks to its socket.
 type speaker struct {
 	*announce.Client
-	units interface {
-		Start(ctx context.Context, unit string) error
-		Stop(ctx context.Context, unit string) error
-		Restart(ctx context.Context, unit string) error
-	}
-	plan string // the path of its plan, layout.AnnouncePlan on a server
+	units unitControl
+	plan  string // the path of its plan, layout.AnnouncePlan on a server
 }
 
 // Start gives the speaker its plan and starts it. One that runs by another plan takes it

@@ -45,7 +45,7 @@ func linksOf(list []netlink.Link, addresses []netlink.Addr, routes []netlink.Rou
 		a := l.Attrs()
 		link := device.Link{Name: a.Name, Own: own[a.Index], MAC: permanentMAC(a), Bond: bondOf(list, a)}
 		for _, addr := range addresses {
-			if p, ok := prefixOf(addr.IPNet); ok && addr.LinkIndex == a.Index && !p.Addr().IsLinkLocalUnicast() {
+			if p, ok := prefixOf(addr.IPNet); ok && addr.LinkIndex == a.Index && !p.Addr().IsLinkLocalUnicast() && !isBorrowed(addr) {
 				link.Addresses = append(link.Addresses, p)
 				if addr.Flags&unix.IFA_F_SECONDARY != 0 { // the same bit marks IPv6's temporary ones
 					link.Secondary = append(link.Secondary, p.Addr())

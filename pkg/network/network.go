@@ -18,6 +18,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/metrics"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -72,6 +73,7 @@ type routingTable interface {
 	DeleteRule(rule) error
 	// LinkOf names the link that holds an address.
 	LinkOf(netip.Addr) (string, error)
+	ListLinks() ([]device.Link, error)
 }
 
 // Reconciler keeps what the last Set or Apply asked for. Its methods may be

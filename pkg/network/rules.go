@@ -84,12 +84,18 @@ func (r *Reconciler) passRules() error {
 // rulesFor finds the links of the strays.
 func (r *Reconciler) rulesFor(strays []plan.Stray) ([]rule, error) {
 	var out []rule
-	var errs []error
+	onLink, err := r.linkRules(strays)
+	errs := []error{err}
 	links := map[netip.Addr]string{} // "" where there is none
 	seen := map[rule]bool{}
+	for _, one := range onLink {
+		if !seen[one] {
+			out, seen[one] = append(out, one), true
+		}
+	}
 	for _, s := range strays {
 		link, asked := links[s.On]
-		if !asked {
+		if !asked && s.On.IsValid() {
 			var err error
 			if link, err = r.table.LinkOf(s.On); err != nil {
 				errs = append(errs, fmt.Errorf("routing rule for %s: %w", s.To, err))

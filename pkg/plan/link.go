@@ -1,6 +1,13 @@
 package plan
 
-import "net/netip"
+import (
+	"net/netip"
+	"path"
+
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/layout"
+)
 
 // LinkVersion is the version of the link plan file.
 const LinkVersion = 1
@@ -27,4 +34,32 @@ type Link struct {
 	// them once ServiceURL has succeeded, and kube-proxy takes the packets.
 	Services   []ServiceAddress `json:"services,omitempty"`
 	ServiceURL string           `json:"serviceURL,omitempty"`
+}
+
+// HoldsOnLink reports which addresses with `via: link` a server may hold. It runs
+// muster-link.service if it may hold either kind.
+func HoldsOnLink(spec cluster.Spec, controlPlane bool) (elasticIPs, services bool) {
+	n := spec.Network
+	return controlPlane && len(n.ElasticIPsVia(cluster.ViaLink)) > 0, len(n.LoadBalancer.PoolsVia(cluster.ViaLink)) > 0
+}
+
+// LinkFor returns the link plan of a server. Service addresses outside the pools with `via: link`
+// are left out.
+func LinkFor(spec cluster.Spec, d device.Device, inst, node string, controlPlane bool, services []ServiceAddress) Link {
+	l := Link{
+		Version: LinkVersion, Cluster: spec.ID, Instance: inst, Node: node,
+		Port: spec.Ports.LinkPort(), Interface: spec.Network.Link.Interface,
+		HealthCA: path.Join(layout.KubernetesPKI, "ca.crt"),
+	}
+	holdsElasticIPs, holdsServices := HoldsOnLink(spec, controlPlane)
+	if holdsElasticIPs {
+		for _, p := range sortedPrefixes(spec.Network.ElasticIPsVia(cluster.ViaLink)) {
+			l.ElasticIPs = append(l.ElasticIPs, p.Addr())
+		}
+		l.HealthURL = healthURL(spec, d)
+	}
+	if holdsServices {
+		l.Services, l.ServiceURL = ServicesVia(spec, cluster.ViaLink, services), serviceURL(spec)
+	}
+	return l
 }

@@ -76,11 +76,12 @@ func NetworkFor(d device.Device, elasticIPs []netip.Prefix, healthy bool) Networ
 	return n
 }
 
-// ControlPlaneIPs returns the Elastic IPs that belong on control planes, sorted.
+// ControlPlaneIPs returns the Elastic IPs that control planes add to lo and announce over BGP, sorted.
+// Those with `via: link` are in the plan that LinkFor returns.
 func ControlPlaneIPs(spec cluster.Spec) []netip.Prefix {
 	var ips []netip.Prefix
 	for _, e := range spec.Network.ElasticIPs {
-		if e.On == onControlPlanes {
+		if e.On == onControlPlanes && e.Reached() == cluster.ViaBGP {
 			ips = append(ips, e.Address)
 		}
 	}

@@ -22,12 +22,18 @@ func Announces(spec cluster.Spec, d device.Device, controlPlane bool) (elasticIP
 // WithServices adds addresses of Services, and what decides about them.
 func (a Announcement) WithServices(spec cluster.Spec, d device.Device, list []ServiceAddress) Announcement {
 	a.Services, a.MaxPrefixes = list, spec.Network.BGP.PrefixLimit(d.Platform)
-	if subnets := spec.Kubernetes.ServiceSubnets; len(subnets) > 0 {
-		// kubeadm gives the first address to the Service of the API server.
-		api := netip.AddrPortFrom(subnets[0].Masked().Addr().Next(), 443)
-		a.ServiceURL = "https://" + api.String() + "/readyz"
-	}
+	a.ServiceURL = serviceURL(spec)
 	return a
+}
+
+// serviceURL reaches the API server through kube-proxy, and so shows that Services work on this server.
+func serviceURL(spec cluster.Spec) string {
+	subnets := spec.Kubernetes.ServiceSubnets
+	if len(subnets) == 0 {
+		return ""
+	}
+	// kubeadm gives the first address to the Service of the API server.
+	return "https://" + netip.AddrPortFrom(subnets[0].Masked().Addr().Next(), 443).String() + "/readyz"
 }
 
 // Stray says which packets no Service takes: those that still have an address of a pool
@@ -39,38 +45,65 @@ type Stray struct {
 	// Service with policy Local while no pod of it is ready here, so that the client tries
 	// again, and comes to another server once the route is gone.
 	Silent bool
+	// Interface names the link for a pool with `via: link`, which has no On. If it is empty too, the
+	// link is the one whose subnet contains To.
+	Interface string
 }
 
-// StraysFor returns those of a server that announces these addresses. Without an answer
-// packets would go back to the router, which returns them, until their time ends.
+// StraysFor returns those of a server that announces or holds these addresses. Without an answer,
+// packets for a BGP pool would bounce between the server and the router until they expire, and
+// packets for a link pool would be redirected to the link that they came from.
 func StraysFor(spec cluster.Spec, d device.Device, announced []ServiceAddress) []Stray {
-	if spec.Network.BGP.Services != cluster.ServicesBuiltin {
-		return nil
-	}
-	var on []netip.Addr
+	var sessions []netip.Addr
 	for _, n := range d.BGPNeighbors {
-		if from, ok := d.SessionAddress(n); ok && !slices.Contains(on, from.Prefix.Addr()) {
-			on = append(on, from.Prefix.Addr())
+		if from, ok := d.SessionAddress(n); ok && !slices.Contains(sessions, from.Prefix.Addr()) {
+			sessions = append(sessions, from.Prefix.Addr())
 		}
 	}
 	var out []Stray
-	add := func(to netip.Prefix, silent bool) {
-		for _, a := range on {
-			if to.Addr().Is4() == a.Is4() {
-				out = append(out, Stray{to.Masked(), a, silent})
+	add := func(via string, to netip.Prefix, silent bool) {
+		if via == cluster.ViaLink {
+			out = append(out, Stray{To: to.Masked(), Silent: silent, Interface: spec.Network.Link.Interface})
+			return
+		}
+		for _, a := range sessions {
+			if spec.Network.BGP.Services == cluster.ServicesBuiltin && to.Addr().Is4() == a.Is4() {
+				out = append(out, Stray{To: to.Masked(), On: a, Silent: silent})
 			}
 		}
 	}
-	for _, p := range spec.Network.LoadBalancer.Pools {
-		for _, to := range p.Addresses {
-			add(to, false)
+	for _, via := range []string{cluster.ViaBGP, cluster.ViaLink} {
+		for _, p := range spec.Network.LoadBalancer.PoolsVia(via) {
+			for _, to := range p.Addresses {
+				add(via, to, false)
+			}
 		}
-	}
-	for _, s := range announced {
-		if s.HealthURL != "" {
-			add(s.Prefix, true)
+		for _, s := range ServicesVia(spec, via, announced) {
+			if s.HealthURL != "" {
+				add(via, s.Prefix, true)
+			}
 		}
 	}
 	slices.SortStableFunc(out, func(a, b Stray) int { return cmp.Or(a.To.Compare(b.To), a.On.Compare(b.On)) })
+	return out
+}
+
+// ServicesVia returns the addresses that are in the pools with the given `via`. The result is never nil.
+func ServicesVia(spec cluster.Spec, via string, list []ServiceAddress) []ServiceAddress {
+	ranges, lengths := map[netip.Prefix]bool{}, map[int]bool{} // both lists can have thousands of entries
+	for _, p := range spec.Network.LoadBalancer.PoolsVia(via) {
+		for _, r := range p.Addresses {
+			ranges[r.Masked()], lengths[r.Bits()] = true, true
+		}
+	}
+	out := []ServiceAddress{}
+	for _, s := range list {
+		for bits := range lengths {
+			if r, err := s.Prefix.Addr().Prefix(bits); err == nil && ranges[r] {
+				out = append(out, s)
+				break
+			}
+		}
+	}
 	return out
 }

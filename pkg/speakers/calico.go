@@ -74,7 +74,7 @@ func calico(spec cluster.Spec, peerings []peering) ([]Document, error) {
 	// The mesh between the nodes carries pod routes and stays as it is by default.
 	config := bgpConfiguration{ASNumber: as, NodeToNodeMeshEnabled: true}
 	var out []Document
-	for _, p := range spec.Network.LoadBalancer.Pools {
+	for _, p := range spec.Network.LoadBalancer.PoolsVia(cluster.ViaBGP) {
 		for i, a := range p.Addresses {
 			name := p.Name
 			if len(p.Addresses) > 1 {

@@ -81,7 +81,7 @@ func advertised() map[string]string { return map[string]string{"advertise": "mus
 func cilium(spec cluster.Spec, peerings []peering) ([]Document, error) {
 	const v2 = "cilium.io/v2"
 	var out []Document
-	for _, p := range spec.Network.LoadBalancer.Pools {
+	for _, p := range spec.Network.LoadBalancer.PoolsVia(cluster.ViaBGP) {
 		var pool ciliumPool
 		for _, a := range p.Addresses {
 			pool.Blocks = append(pool.Blocks, cidrRef{a})

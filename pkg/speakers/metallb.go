@@ -43,7 +43,7 @@ func metalLB(spec cluster.Spec, peerings []peering) ([]Document, error) {
 	namespace := spec.Network.BGP.Namespace
 	var out []Document
 	var pools []string
-	for _, p := range spec.Network.LoadBalancer.Pools {
+	for _, p := range spec.Network.LoadBalancer.PoolsVia(cluster.ViaBGP) {
 		pool := ipAddressPool{Addresses: p.Addresses}
 		if p.Manual {
 			pool.AutoAssign = new(bool)

@@ -26,6 +26,7 @@ type Holder struct {
 	network      seam.Network
 	speaker      seam.Speaker
 	stopSpeaker  func(context.Context) error
+	stopLink     func(context.Context) error
 	health       seam.Health
 	pods         seam.StaticPods
 	etcdDiverged func(context.Context) bool // the local etcd data differs from the majority's
@@ -160,6 +161,9 @@ func (h *Holder) withhold(ctx context.Context, prefixes []netip.Prefix, held boo
 // announcing them. Health checks alone would leave clients connected to an API server whose etcd is
 // restarting.
 func (h *Holder) Suspend(ctx context.Context) (end func()) {
+	if len(plan.ControlPlaneIPs(h.Cluster.Spec)) == 0 {
+		return func() {}
+	}
 	set := func(suspended bool) {
 		h.suspended.Store(suspended)
 		h.withhold(ctx, plan.ControlPlaneIPs(h.Cluster.Spec), false)
@@ -178,9 +182,10 @@ func (h *Holder) Suspend(ctx context.Context) (end func()) {
 
 func (h *Holder) announcedElsewhere(ctx context.Context) bool {
 	planes := slices.DeleteFunc(slices.Clone(h.Fabric.Gossip.Peers()), func(p seam.Peer) bool { return !p.ControlPlane || p.Inst == h.Self.Inst })
+	routed := func(p netip.Prefix) bool { return slices.Contains(plan.ControlPlaneIPs(h.Cluster.Spec), p) }
 	return slices.ContainsFunc(h.Query(ctx, planes), func(a session.Reply) bool {
 		n := a.Status.Network
-		return len(n.ElasticIPs) > 0 && slices.ContainsFunc(n.Peers, func(p member.PeerStatus) bool { return p.State == "established" })
+		return slices.ContainsFunc(n.ElasticIPs, routed) && slices.ContainsFunc(n.Peers, func(p member.PeerStatus) bool { return p.State == "established" })
 	})
 }
 
@@ -212,12 +217,13 @@ func (h *Holder) writeKubeVIP(ctx context.Context, routerID netip.Addr) error {
 	return h.pods.SetStaticPod(layout.KubeVIP, manifest)
 }
 
-// Withdraw stops all announcements, and then removes the addresses, routes and rules.
+// Withdraw stops all announcements and hands over the addresses on the link. It then removes the
+// addresses, routes and rules.
 func (h *Holder) Withdraw(ctx context.Context) error {
 	if err := h.drop(ctx, plan.ControlPlaneIPs(h.Cluster.Spec)); err != nil {
 		return err
 	}
-	if err := errors.Join(h.stopSpeaker(ctx), h.pods.EndKubeVIP(ctx)); err != nil {
+	if err := errors.Join(h.stopSpeaker(ctx), h.stopLink(ctx), h.pods.EndKubeVIP(ctx)); err != nil {
 		return err
 	}
 	h.network.Reject(nil)

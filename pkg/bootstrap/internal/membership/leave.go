@@ -198,7 +198,7 @@ func (l *Leaver) Run(ctx context.Context, d election.Decree, role member.Role) e
 			return err
 		}
 	}
-	if _, serves := plan.Announces(l.Cluster.Spec, l.Self.Device, false); serves && role == member.Worker {
+	if _, serves := plan.Announces(l.Cluster.Spec, l.Self.Device, false); (serves || l.Cluster.Spec.Network.UsesLink()) && role == member.Worker {
 		// Withdraw before kubeadm reset stops the pods that receive the traffic.
 		if err := l.Board.WaitFor(ctx, "the Service addresses to be withdrawn", l.ips.Withdraw); err != nil {
 			return err

@@ -66,7 +66,7 @@ func (a *Announcer) Run(ctx context.Context, controlPlane bool) {
 	}
 	a.mu.Lock()
 	if a.services == nil { // keep announcing the previous addresses until Services are read
-		a.services = former
+		a.services = plan.ServicesVia(a.Cluster.Spec, cluster.ViaBGP, former)
 	}
 	a.mu.Unlock()
 	outdated, changed := false, true

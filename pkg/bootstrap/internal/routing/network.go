@@ -17,6 +17,7 @@ type HostNetwork struct {
 	network  seam.Network
 	firewall seam.Firewall
 	speaker  seam.Speaker
+	link     linkServices
 	journal  seam.Journal
 }
 
@@ -30,7 +31,7 @@ func (n *HostNetwork) AddRoutes(ctx context.Context, void bool) error {
 	n.network.Set(want)
 	err := n.Board.WaitFor(ctx, "the routes to the top-of-rack routers", func(ctx context.Context) error { return n.network.Apply(ctx, want) })
 	former, _, _ := n.speaker.Planned() // used until Services are read; the Announcer logs any error
-	n.network.Reject(plan.StraysFor(n.Cluster.Spec, n.Self.Device, former))
+	n.network.Reject(plan.StraysFor(n.Cluster.Spec, n.Self.Device, slices.Concat(former, n.link.PlannedServices())))
 	return err
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // Deps are the dependencies for managing routes and Service addresses.
@@ -14,11 +15,19 @@ type Deps struct {
 	Network  seam.Network
 	Firewall seam.Firewall
 	Speaker  seam.Speaker
+	Link     linkServices
 	Journal  seam.Journal
 	Pods     seam.StaticPods
 	Services seam.ServiceWatch
 	Assigner seam.Assigner
 	Servers  func(context.Context) []member.Status
+}
+
+// linkServices manages the Service addresses that this server may hold on the link.
+type linkServices interface {
+	// PlannedServices returns the addresses in the stored plan, which may be a previous agent's.
+	PlannedServices() []plan.ServiceAddress
+	SetServices([]plan.ServiceAddress)
 }
 
 // Components are the parts of this package that the agent runs.
@@ -37,9 +46,9 @@ type Components struct {
 func New(s *session.Session, d Deps) Components {
 	a := &Announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), lastSeen: turns.LastSeen{}}
 	return Components{
-		Network:   &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, journal: d.Journal},
+		Network:   &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, link: d.Link, journal: d.Journal},
 		Announcer: a,
-		Services:  &ServiceWatcher{Session: s, watch: d.Services, announcer: a, network: d.Network},
+		Services:  &ServiceWatcher{Session: s, watch: d.Services, announcer: a, link: d.Link, network: d.Network},
 		Assigner:  &AddressAssigner{Session: s, assigner: d.Assigner},
 	}
 }

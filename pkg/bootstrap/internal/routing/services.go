@@ -4,21 +4,24 @@ import (
 	"cmp"
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/services"
 )
 
-// ServiceWatcher determines which Service addresses this server may announce.
+// ServiceWatcher determines which Service addresses this server may announce or hold on the link.
 type ServiceWatcher struct {
 	*session.Session
 	watch     seam.ServiceWatch
 	announcer *Announcer
+	link      linkServices
 	network   seam.Network
 }
 
@@ -60,11 +63,12 @@ func (s *watchState) update(what string, now time.Time, err error, change func()
 	}
 }
 
-// Run passes Service addresses to the Announcer until ctx is cancelled. The last known addresses stay
-// announced while the API server is unreachable. Until the first successful read, the speaker keeps
-// its existing addresses.
+// Run passes Service addresses to the speaker and to muster-link until ctx is cancelled. The last known
+// addresses stay in use while the API server is unreachable. Until the first successful read, both
+// units keep their existing addresses.
 func (w *ServiceWatcher) Run(ctx context.Context, controlPlane bool) {
-	if _, serves := plan.Announces(w.Cluster.Spec, w.Self.Device, controlPlane); !serves {
+	_, announces := plan.Announces(w.Cluster.Spec, w.Self.Device, controlPlane)
+	if _, holds := plan.HoldsOnLink(w.Cluster.Spec, controlPlane); !announces && !holds {
 		return
 	}
 	s := &watchState{changed: make(chan struct{}, 1), read: map[string]bool{}, lost: map[string]string{}}
@@ -99,15 +103,12 @@ func (w *ServiceWatcher) Run(ctx context.Context, controlPlane bool) {
 	}
 }
 
-// announced returns the addresses that the speaker had before this agent started. They are treated as
-// stable already.
+// announced returns the addresses that the speaker or muster-link had before this agent started. They
+// are treated as stable already.
 func (w *ServiceWatcher) announced() services.Stands {
 	firstSeen := services.Stands{}
-	former, _, err := w.announcer.speaker.Planned()
-	if err != nil {
-		return firstSeen // the Announcer has logged the error
-	}
-	for _, a := range former {
+	former, _, _ := w.announcer.speaker.Planned() // the Announcer logs any error
+	for _, a := range slices.Concat(former, w.link.PlannedServices()) {
 		firstSeen[a.Prefix.Addr()] = time.Time{}
 	}
 	return firstSeen
@@ -118,7 +119,7 @@ func (w *ServiceWatcher) announced() services.Stands {
 func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lb, now := w.Cluster.Spec.Network.LoadBalancer, w.Now()
+	lb, now := w.Cluster.Spec.Network.Assigned(), w.Now()
 	known := s.read[resourceServices] && s.read[resourceNode]
 	status := member.ServicesStatus{Excluded: s.excluded}
 	if len(s.lost) > 0 {
@@ -132,9 +133,10 @@ func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) ti
 		if s.excluded == "" {
 			list, again = services.Announce(lb, s.services, *firstSeen, now)
 		}
-		addresses := w.forSpeaker(list)
+		addresses := w.forPlans(list)
 		w.network.Reject(plan.StraysFor(w.Cluster.Spec, w.Self.Device, addresses))
-		w.announcer.announce(addresses)
+		w.announcer.announce(plan.ServicesVia(w.Cluster.Spec, cluster.ViaBGP, addresses))
+		w.link.SetServices(plan.ServicesVia(w.Cluster.Spec, cluster.ViaLink, addresses))
 	}
 	w.Board.Update(func(st *member.Status) {
 		if was := st.Network.Services; was != nil {
@@ -145,9 +147,9 @@ func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) ti
 	return again
 }
 
-// forSpeaker converts addresses for the speaker's plan, adding kube-proxy's health check URL for each
+// forPlans converts addresses for the units' plans, adding kube-proxy's health check URL for each
 // Service with externalTrafficPolicy: Local.
-func (w *ServiceWatcher) forSpeaker(list []services.Announced) []plan.ServiceAddress {
+func (w *ServiceWatcher) forPlans(list []services.Announced) []plan.ServiceAddress {
 	out := []plan.ServiceAddress{}
 	for _, a := range list {
 		one := plan.ServiceAddress{Prefix: netip.PrefixFrom(a.Address, a.Address.BitLen()), Service: a.Services}

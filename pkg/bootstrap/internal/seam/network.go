@@ -75,3 +75,20 @@ type ServiceWatch interface {
 	// FollowLabels watches a node's labels. there is false if the node does not exist.
 	FollowLabels(ctx context.Context, node string, changed func(labels map[string]string, there bool), lost func(error))
 }
+
+// Link controls muster-link.service, which holds the addresses with `via: link`.
+type Link interface {
+	// Start runs the unit with the given plan. A running unit keeps the addresses that are still in it.
+	Start(ctx context.Context, p plan.Link) error
+	// Stop stops the unit, which first hands its addresses over, and removes the plan.
+	Stop(ctx context.Context) error
+	// Planned returns the stored plan. exists is true even if the plan cannot be read.
+	Planned() (p plan.Link, exists bool, err error)
+	// Status returns the unit's view of all addresses in the plan.
+	Status(ctx context.Context) (member.LinkStatus, error)
+	// Yield starts or ends a planned handover. A yielding server holds an address only while no other
+	// server takes it.
+	Yield(ctx context.Context, yield bool) error
+	// Withhold makes the unit release the Elastic IPs unconditionally, or lets it take them again.
+	Withhold(ctx context.Context, withheld bool) error
+}

@@ -25,6 +25,8 @@ type Deps struct {
 	Servers      func(context.Context) []member.Status
 	// SuspendIPs withdraws this server's Elastic IPs until resume is called.
 	SuspendIPs func(context.Context) (resume func())
+	// Yield hands this server's addresses on the link over to other servers, or ends that handover.
+	Yield func(ctx context.Context, yield bool)
 	// AgentOnTrial reports whether a new agent is in its trial period.
 	AgentOnTrial func() bool
 }
@@ -58,7 +60,7 @@ func New(s *session.Session, d Deps) Components {
 	}
 	c.Scheduler = &Scheduler{
 		Session: s, turns: host.Turns, status: status, kubernetes: d.Health, server: server,
-		suspendIPs: d.SuspendIPs, gate: d.Turns.Gate, drainer: drain.New(s, server),
+		suspendIPs: d.SuspendIPs, yield: d.Yield, gate: d.Turns.Gate, drainer: drain.New(s, server),
 		Tasks: []Task{
 			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates},
 			c.CAs,

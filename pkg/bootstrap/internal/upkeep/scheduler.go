@@ -49,6 +49,7 @@ type Scheduler struct {
 	server     *turns.Service
 	drainer    *drain.Drainer
 	suspendIPs func(context.Context) (resume func())
+	yield      func(ctx context.Context, yield bool)
 	gate       *turns.Gate
 }
 
@@ -73,6 +74,7 @@ func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
 		return idleInterval, err
 	}
 	if turn.Task == "" {
+		s.yield(ctx, false)
 		s.liftStaleCordon(ctx)
 	}
 	for _, t := range s.Tasks {
@@ -137,6 +139,7 @@ func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claime
 		return 0, nil
 	}
 	if s.drains(turn.Task) {
+		s.yield(ctx, true) // before the pods of Services with policy Local are evicted
 		switch state, err := s.drainer.Step(ctx, turn.Task); state {
 		case drain.Pending:
 			return BusyInterval, err
@@ -219,6 +222,9 @@ func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err erro
 // finish executes a task, and releases the turn once this server is healthy again.
 func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release func()) error {
 	s.status.set(ctx, turn.Task, member.UpkeepRunning)
+	if s.IsControlPlane() || turn.Task == member.TaskReboot || turn.Task == member.TaskUpgrade {
+		s.yield(ctx, true) // until the turn has ended
+	}
 	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
 	for _, step := range []func(context.Context) error{s.healthy, s.releaseTurn} {
 		if err == nil {

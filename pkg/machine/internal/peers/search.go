@@ -35,7 +35,7 @@ func discoveryMethods(c cluster.Cluster, self bootstrap.Self, seen discovery.Gos
 		case d.PacketAPI != (cluster.PacketAPI{}):
 			methods = append(methods, discovery.PacketAPI{API: d.PacketAPI, Token: c.APIToken, Self: at, Client: egress.Client(spec, &http.Client{Timeout: apiTimeout})})
 		case d.EIP:
-			methods = append(methods, discovery.Endpoint{Address: spec.Kubernetes.Endpoint.Address, Self: at, Internal: internal})
+			methods = append(methods, discovery.Endpoint{Address: spec.Kubernetes.Endpoint.Address, Self: at, Internal: slices.Concat(internal, spec.Network.ElasticIPsVia(cluster.ViaLink))})
 		}
 	}
 	if len(listed) > 0 {

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/announce"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/firewall"
@@ -29,6 +28,9 @@ type NetworkReset struct {
 	State   string // the file that lists our IPv6 addresses
 	Speaker string // the speaker's socket
 	KubeVIP string // kube-vip's static pod manifest
+	// Link and LinkPlan are the socket and the plan of muster-link.service.
+	Link, LinkPlan string
+	StopLink       func(ctx context.Context) error
 	// Dependencies that stop the speakers and manage the firewall; tests replace them.
 	StopSpeaker, EndKubeVIP func(ctx context.Context) error
 	Guarded, Unguard        func(ctx context.Context) (bool, error) // report whether the firewall exists; remove it
@@ -38,6 +40,7 @@ type NetworkReset struct {
 func NewNetworkReset() NetworkReset {
 	return NetworkReset{
 		State: layout.NetworkState, Speaker: layout.AnnounceSock, KubeVIP: layout.KubeVIP,
+		Link: layout.LinkSock, LinkPlan: layout.LinkPlan, StopLink: stopLink,
 		StopSpeaker: stopAnnounce, EndKubeVIP: endKubeVIP, Guarded: firewall.Present, Unguard: firewall.Remove,
 	}
 }
@@ -49,6 +52,7 @@ type NetworkRemains struct {
 	reset                                NetworkReset
 	reconciler                           *network.Reconciler
 	speakerRunning, kubeVIP, hasFirewall bool
+	hasLink                              bool             // muster-link.service is running, or has a plan
 	changes                              []network.Change // to remove addresses and routes
 	kubeVIPAddress                       netip.Prefix     // added to lo by kube-vip, which does not remove it
 }
@@ -69,6 +73,9 @@ func (r NetworkRemains) withdrawLines() []string {
 
 func (r NetworkRemains) clearLines() []string {
 	var out []string
+	if r.hasLink {
+		out = append(out, fmt.Sprintf("stop %s, which hands its addresses over to other servers", layout.UnitLink))
+	}
 	for _, c := range r.changes {
 		out = append(out, c.String())
 	}
@@ -86,6 +93,8 @@ func (r NetworkReset) Look(ctx context.Context, log *slog.Logger) (NetworkRemain
 	reconciler := network.New(r.State, log)
 	reconciler.Reject(nil)
 	have := NetworkRemains{reset: r, reconciler: reconciler, speakerRunning: ipc.Answers(ctx, r.Speaker)}
+	_, noPlan := os.Stat(r.LinkPlan)
+	have.hasLink = noPlan == nil || ipc.Answers(ctx, r.Link)
 	var wanted plan.Network
 	manifest, err := os.ReadFile(r.KubeVIP)
 	switch {
@@ -127,6 +136,14 @@ func (r NetworkRemains) Remove(ctx context.Context) error {
 
 // clear removes addresses, routes and the firewall, once nothing is announced.
 func (r NetworkRemains) clear(ctx context.Context) error {
+	if r.hasLink {
+		if err := r.reset.StopLink(ctx); err != nil {
+			return fmt.Errorf("no address, route or firewall was removed, because %s did not stop: %w", layout.UnitLink, err)
+		}
+		if err := ClearLink(r.reset.LinkPlan); err != nil {
+			return err
+		}
+	}
 	if err := r.reconciler.Apply(ctx, plan.Network{}); err != nil {
 		return fmt.Errorf("removing addresses and routes: %w", err)
 	}
@@ -139,8 +156,11 @@ func (r NetworkRemains) clear(ctx context.Context) error {
 	return err
 }
 
-// withdraw stops the speakers and gives the routers time to converge.
+// withdraw hands over the addresses on the link, stops the speakers and gives the routers time to converge.
 func (r NetworkRemains) withdraw(ctx context.Context) error {
+	if r.hasLink {
+		yieldLink(ctx, r.reset.Link)
+	}
 	if !r.speakerRunning && !r.kubeVIP {
 		return nil
 	}
@@ -172,6 +192,13 @@ func endKubeVIP(ctx context.Context) error {
 // stopAnnounce stops the speaker's unit. A speaker that was started manually is reported, not
 // stopped.
 func stopAnnounce(ctx context.Context) error {
+	return stopUnit(ctx, layout.UnitAnnounce, layout.AnnounceSock)
+}
+
+func stopLink(ctx context.Context) error { return stopUnit(ctx, layout.UnitLink, layout.LinkSock) }
+
+// stopUnit stops a unit, and checks that no other process serves its socket.
+func stopUnit(ctx context.Context, unit, socket string) error {
 	const timeout = 30 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -180,11 +207,11 @@ func stopAnnounce(ctx context.Context) error {
 		return err
 	}
 	defer units.Close()
-	if err := units.Stop(ctx, layout.UnitAnnounce); err != nil {
+	if err := units.Stop(ctx, unit); err != nil {
 		return err
 	}
-	if _, err := announce.NewClient(layout.AnnounceSock).Status(ctx); err == nil {
-		return fmt.Errorf("a process other than %s is listening on %s; stop it first", layout.UnitAnnounce, layout.AnnounceSock)
+	if ipc.Answers(ctx, socket) {
+		return fmt.Errorf("a process other than %s is listening on %s; stop it first", unit, socket)
 	}
 	return nil
 }

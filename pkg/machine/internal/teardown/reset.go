@@ -63,7 +63,7 @@ type Remains struct {
 // stops it, because kubeadm needs the local API server.
 var (
 	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitHost, layout.UnitPackages, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
-	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitDirectory, layout.UnitRoutes}
+	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitLink, layout.UnitDirectory, layout.UnitRoutes}
 )
 
 // The directories that a reset empties, and the paths that it removes. The election state is
@@ -165,7 +165,7 @@ func (r Remains) hostFirewallLines() []string {
 func (r Remains) unitLines() []string {
 	var out []string
 	for _, unit := range r.active {
-		if unit != layout.UnitAnnounce { // listed with the network changes
+		if unit != layout.UnitAnnounce && unit != layout.UnitLink { // listed with the network changes
 			out = append(out, "stop "+unit)
 		}
 	}

@@ -138,6 +138,7 @@ type testServer struct {
 	generation                uint64            // that Directory.Start was last told
 	pods                      map[string]string // static ones, by manifest
 	speaking                  speaking
+	link                      linkProcess
 	strays                    []plan.Stray
 	balancers                 balancers
 }

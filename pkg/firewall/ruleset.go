@@ -116,6 +116,9 @@ func guard(f plan.Firewall) chain {
 		}
 		c.add("clients of the endpoint", ip.packets(), endpoint, ip.from(f.APIServerFrom), tcp, toPort(plan.APIServerPort), accept)
 	}
+	for _, ip := range families {
+		c.add("beats on the link", ip.packets(), ip.to(f.BeatsTo...), udp, toPort(f.BeatPort), accept)
+	}
 	for _, o := range f.Allow {
 		for _, ip := range families {
 			c.add("network.firewall.allow", ip.packets(), ip.from(o.From), toPorts(cluster.PortRange{First: o.Port, Last: o.Last()}), accept)

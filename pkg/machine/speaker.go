@@ -89,7 +89,16 @@ func replacePlan(path string, data []byte) (old []byte, err error) {
 	return old, durable.WriteFile(path, data, 0o600)
 }
 
-func (s speaker) Stop(ctx context.Context) error { return s.units.Stop(ctx, layout.UnitAnnounce) }
+// Stop also removes the plan, which tells `bootstrap doctor` that the speaker should be running.
+func (s speaker) Stop(ctx context.Context) error {
+	if err := s.units.Stop(ctx, layout.UnitAnnounce); err != nil {
+		return err
+	}
+	if err := os.Remove(s.plan); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("removing the BGP speaker's configuration: %w", err)
+	}
+	return nil
+}
 
 // Planned returns the addresses of Services in the speaker's plan. One that cannot be read
 // holds none.

@@ -154,6 +154,8 @@ type NetworkStatus struct {
 	Firewall   FirewallStatus `json:"firewall,omitzero"`
 	// Services is there with network.bgp.services: builtin, on servers that have routers.
 	Services *ServicesStatus `json:"services,omitempty"`
+	// Supports lists the values of `via`, other than bgp, that the agent supports.
+	Supports []string `json:"supports,omitempty"`
 	// OldSpeaker says that the BGP speaker is older than the agent: it starts anew when it
 	// is this server's turn, and announces no new Services until then.
 	OldSpeaker bool `json:"oldSpeaker,omitempty"`

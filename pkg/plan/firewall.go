@@ -31,6 +31,9 @@ type Firewall struct {
 	AnyAddress    bool
 	APIServerFrom []netip.Prefix
 	Allow         []cluster.Opening
+	// BeatPort is the link port (UDP). It is open to every source for packets to BeatsTo.
+	BeatPort uint16
+	BeatsTo  []netip.Addr
 	// OnlyRoot says that root's processes alone reach the metadata service, whether or not
 	// ports are guarded. Pods never do where there is a table.
 	OnlyRoot bool
@@ -79,6 +82,7 @@ func FirewallFor(spec cluster.Spec, d device.Device) Firewall {
 	for _, a := range metadataAddrs {
 		f.Metadata = append(f.Metadata, netip.AddrPortFrom(a, 80), netip.AddrPortFrom(a, 443))
 	}
+	f.guardBeats(spec)
 	f.addMetadataSource(spec.MetadataSource.URL)
 	f.On, f.Why = firewallOn(rules, d)
 	for _, e := range spec.Network.ElasticIPs {

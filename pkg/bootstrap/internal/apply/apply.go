@@ -96,6 +96,11 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	}
 	if r.Refused == "" {
 		var next []string
+		r.Refused, next = checkVia(was.Spec.Network, is.Spec.Network, func() []member.Status { return a.planner.servers(ctx) })
+		r.Next = append(r.Next, next...)
+	}
+	if r.Refused == "" {
+		var next []string
 		r.Upgrade, r.Refused, next = a.planner.plan(ctx, was, is, running, rows)
 		r.Next = append(r.Next, next...)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -44,6 +45,7 @@ type Components struct {
 
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
+	s.Board.Update(func(st *member.Status) { st.Network.Supports = []string{cluster.ViaLink, cluster.ViaNodes} })
 	a := &Announcer{Session: s, speaker: d.Speaker, pods: d.Pods, servers: d.Servers, wake: make(chan struct{}, 1), lastSeen: turns.LastSeen{}}
 	return Components{
 		Network:   &HostNetwork{Session: s, network: d.Network, firewall: d.Firewall, speaker: d.Speaker, link: d.Link, journal: d.Journal},

@@ -84,6 +84,9 @@ func Rules(spec cluster.Spec, d device.Device) (rules []Rule) {
 	}
 	allow(f.Trusted, anywhere, "tcp", tcp)
 	allow(f.Trusted, anywhere, "udp", udp)
+	for _, to := range f.BeatsTo {
+		rules = append(rules, Rule{To: single(to), Protocol: "udp", Ports: port(f.BeatPort)})
+	}
 
 	// muster's speaker and kube-vip only dial out, but the others accept sessions from the routers.
 	if slices.Contains([]string{cluster.ServicesCalico, cluster.ServicesCilium, cluster.ServicesMetalLB}, spec.Network.BGP.Services) {

@@ -53,7 +53,7 @@ func TestOtherPrefix(t *testing.T) {
 func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 	have := all(t)
 	want := []string{
-		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
+		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
 		layout.UnitHost, layout.UnitPackages,
@@ -103,6 +103,8 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitAgent, "RequiresMountsFor=" + layout.State + " " + layout.EtcdData},
 		{layout.UnitDirectory, "ExecStart=" + p.Agent() + " directory"},
 		{layout.UnitAnnounce, "ExecStart=" + p.Agent() + " announce --config " + layout.AnnouncePlan},
+		{layout.UnitLink, "ExecStart=" + p.Agent() + " link --config " + layout.LinkPlan},
+		{layout.UnitLink, "ExecCondition=+" + p.Agent() + " fence check-announce"},
 		{layout.UnitPods, "ExecStop=-" + p.Agent() + " end-pods"},
 		{layout.UnitRoutes, "ExecStart=" + p.Agent() + " net routes"},
 		{layout.UnitUpgrade, "ExecStart=" + p.FormerAgent() + " upgrade"},
@@ -238,7 +240,7 @@ func TestVerifySeesACycle(t *testing.T) {
 // 30 is an exposure of 3.0; a plain service of root has 9.6.
 func TestSecurity(t *testing.T) {
 	dir := root(t)
-	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitRoutes, layout.UnitDrive} {
+	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitDrive} {
 		cmd := exec.CommandContext(t.Context(), "systemd-analyze", "security", "--offline=true", "--root="+dir, "--threshold=30", "--no-pager", name)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			lines := strings.Split(strings.TrimSpace(string(out)), "\n")

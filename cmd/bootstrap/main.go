@@ -30,7 +30,7 @@ func program() cli.Program {
 				netCommand, tpmCommand, versionCommand, cli.CompletionCommand(cli.Command{Help: completionHelp}, program)),
 			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, openPortsCommand, bakeCommand),
 			cli.InSection("Recover", snapshotCommand, restoreCommand, recoverCommand, quorumCommand, supersedeCommand),
-			cli.InSection("Run by systemd units", agentCommand, announceCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
+			cli.InSection("Run by systemd units", agentCommand, announceCommand, linkCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
 				etcdDataCommand, endPodsCommand, hostCommand),
 		),
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},

@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/ipc"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -38,11 +39,10 @@ type Options struct {
 
 // announcer holds the conditions of an announcement and the speaker that carries it out.
 type announcer struct {
-	log     *slog.Logger
-	notify  func(string)
-	asked   chan struct{} // by a client to read the plan again; holds one
-	planned chan struct{} // there is another plan; holds one
-	worked  string        // Options.Worked
+	log      *slog.Logger
+	notify   func(string)
+	asked    chan struct{} // by a client to read the plan again; holds one
+	services *health.Services
 
 	mu       sync.Mutex
 	plan     plan.Announcement
@@ -51,9 +51,6 @@ type announcer struct {
 	open     bool   // the gate
 	why      string // what the last probe found when not all was well
 	withheld map[netip.Prefix]bool
-	unready  string // why Services do not work on this server yet
-	pods     map[string]*podGate
-	past     past
 	said     string // the last STATUS line
 }
 
@@ -67,8 +64,8 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	a := &announcer{
-		log: o.Log, notify: o.Notify, asked: make(chan struct{}, 1), planned: make(chan struct{}, 1),
-		withheld: map[netip.Prefix]bool{}, worked: o.Worked, unready: readWorked(o.Worked), past: past{},
+		log: o.Log, notify: o.Notify, asked: make(chan struct{}, 1),
+		withheld: map[netip.Prefix]bool{}, services: health.NewServices(o.Worked, o.Log),
 	}
 	if a.notify == nil {
 		a.notify = func(string) {}
@@ -177,10 +174,6 @@ func (a *announcer) reload(ctx context.Context, file string) (p plan.Announcemen
 	old := a.plan
 	a.take(p)
 	a.mu.Unlock()
-	select {
-	case a.planned <- struct{}{}:
-	default: // it has not seen the last one either
-	}
 	changed = p.HealthURL != old.HealthURL || p.HealthCA != old.HealthCA
 	if p.AS == old.AS && p.RouterID == old.RouterID && slices.Equal(p.Peers, old.Peers) {
 		a.updateLogged(ctx)
@@ -192,7 +185,8 @@ func (a *announcer) reload(ctx context.Context, file string) (p plan.Announcemen
 
 // take makes p the plan. The caller holds the lock.
 func (a *announcer) take(p plan.Announcement) {
-	a.plan, a.pods = p, podGates(p.Services, a.pods, a.past, time.Now())
+	a.plan = p
+	a.services.Set(p.ServiceURL, p.HealthCA, checked(p.Services), time.Now())
 	if p.HealthURL == "" {
 		a.open, a.why = false, "" // nobody asks any more
 	}
@@ -273,7 +267,7 @@ func (a *announcer) announce(ctx context.Context) (changed bool, err error) {
 			return true, err
 		}
 	}
-	a.past.note(a.plan.Services, want, c.now)
+	a.services.Note(want, c.now)
 	return changed, nil
 }
 
@@ -281,7 +275,7 @@ func (a *announcer) announce(ctx context.Context) (changed bool, err error) {
 func (a *announcer) conditions() conditions {
 	return conditions{
 		plan: a.plan, onLo: a.onLo, healthy: a.open, withheld: a.withheld,
-		unready: a.unready, pods: a.pods, past: a.past, now: time.Now(),
+		unfit: a.services.Against, now: time.Now(),
 	}
 }
 
@@ -312,14 +306,17 @@ func (a *announcer) statusLocked(ctx context.Context) (Status, error) {
 	if a.speaker == nil {
 		return st, errors.New("the speaker is stopping")
 	}
-	service := func(p netip.Prefix) bool { return a.past[p] != nil && !slices.Contains(a.plan.Prefixes, p) }
+	service := func(p netip.Prefix) bool {
+		_, _, known := a.services.Noted(p)
+		return known && !slices.Contains(a.plan.Prefixes, p)
+	}
 	st.Announced = slices.DeleteFunc(slices.Clone(a.speaker.announced), service)
 	st.Withheld = slices.DeleteFunc(st.Withheld, service)
 	sessions, err := a.speaker.sessions(ctx)
 	for _, s := range sessions {
 		st.Peers = append(st.Peers, member.PeerStatus{Address: s.peer, State: s.state, Since: s.since})
 	}
-	st.Services = a.conditions().services(st.Peers)
+	st.Services = a.conditions().services(a.services, st.Peers)
 	return st, err
 }
 

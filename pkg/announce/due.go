@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -15,9 +16,7 @@ type conditions struct {
 	onLo     map[netip.Prefix]bool
 	healthy  bool // the gate of this server's API server
 	withheld map[netip.Prefix]bool
-	unready  string              // why Services do not work on this server yet; empty once they do
-	pods     map[string]*podGate // by the health URL of a Service
-	past     past
+	unfit    func(health.Address, time.Time) string // the result of the health checks
 	now      time.Time
 }
 
@@ -73,19 +72,13 @@ func (c conditions) against(s plan.ServiceAddress) string {
 	if s.Prefix.Addr().Is6() {
 		family = "IPv6"
 	}
-	switch rest := c.past.rest(s.Prefix, c.now); {
+	switch {
 	case slices.Contains(c.plan.Prefixes, s.Prefix):
 		return "the address is a control plane Elastic IP"
 	case !slices.ContainsFunc(c.plan.Peers, func(p plan.Peer) bool { return p.Address.Is4() == s.Prefix.Addr().Is4() }):
 		return fmt.Sprintf("this server has no %s router: add one to bgp_neighbors in the metadata", family)
 	case c.withheld[s.Prefix]:
 		return "withheld: this server is leaving the cluster or is being drained"
-	case c.unready != "":
-		return c.unready
-	case s.HealthURL != "" && c.pods[s.HealthURL].against(s.HealthURL) != "":
-		return c.pods[s.HealthURL].against(s.HealthURL)
-	case rest > 0:
-		return fmt.Sprintf("the route flapped %d times and will be announced again in %v", c.past[s.Prefix].withdrawn, rest.Round(time.Second))
 	}
-	return ""
+	return c.unfit(health.Address{Prefix: s.Prefix, HealthURL: s.HealthURL}, c.now)
 }

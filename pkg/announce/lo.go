@@ -11,6 +11,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 )
 
 const (
@@ -45,6 +47,9 @@ func followLo(ctx context.Context, report func(map[netip.Prefix]bool)) error {
 	}
 	defer context.AfterFunc(ctx, s.Close)()
 	defer s.Close()
+	if err := kernel.IgnoreRenewals(s.GetFd()); err != nil {
+		return fmt.Errorf("subscribing to address events: %w", err)
+	}
 	if err := s.SetReceiveTimeout(&unix.Timeval{Sec: int64(loResync / time.Second)}); err != nil {
 		return fmt.Errorf("subscribing to address events: %w", err)
 	}

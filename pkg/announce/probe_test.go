@@ -282,3 +282,11 @@ func TestAlone(t *testing.T) {
 		}
 	}
 }
+
+// The timing that the speaker promises. Package health defines it.
+const (
+	probePeriod  = 500 * time.Millisecond
+	probeTimeout = 700 * time.Millisecond
+	holdEtcd     = 10 * time.Second
+	firstRest    = 2 * time.Second
+)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -33,13 +34,13 @@ type ServiceStatus struct {
 }
 
 // services says of each Service's address whether routers hear of it.
-func (c conditions) services(peers []member.PeerStatus) []ServiceStatus {
+func (c conditions) services(noted *health.Services, peers []member.PeerStatus) []ServiceStatus {
 	_, why := c.due()
 	var out []ServiceStatus
 	for i, s := range c.plan.Services {
 		st := ServiceStatus{Prefix: s.Prefix, Since: c.now, Why: why[i]}
-		if course := c.past[s.Prefix]; course != nil {
-			st.Announced, st.Since = course.announced, course.since
+		if announced, since, known := noted.Noted(s.Prefix); known {
+			st.Announced, st.Since = announced, since
 		}
 		if st.Announced {
 			up, since := reach(peers, s.Prefix.Addr().Is6())

@@ -12,6 +12,8 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 )
 
 // NetworkdDropIn returns the path and the content of the one file that
@@ -49,7 +51,7 @@ func RPFilterWarning(private netip.Addr) (string, error) {
 	if err := errors.Join(errAll, errOwn); err != nil {
 		return "", err
 	}
-	routes, err := dump("routes", func() ([]netlink.Route, error) {
+	routes, err := kernel.Dump("routes", func() ([]netlink.Route, error) {
 		return netlink.RouteListFiltered(netlink.FAMILY_V4, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
 	})
 	if err != nil {

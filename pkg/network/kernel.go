@@ -10,37 +10,21 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// dumpAttempts bounds how often a listing is repeated that the kernel says
-// changed while it was read.
-const dumpAttempts = 5
-
-// dump repeats a listing until it is consistent.
-func dump[T any](what string, list func() ([]T, error)) ([]T, error) {
-	var out []T
-	var err error
-	for range dumpAttempts {
-		if out, err = list(); !errors.Is(err, netlink.ErrDumpInterrupted) {
-			break
-		}
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listing %s: %w", what, err)
-	}
-	return out, nil
-}
-
 // kernelLoopback is lo of this network namespace.
 type kernelLoopback struct{}
+
+func (kernelLoopback) DestroySockets(a netip.Addr) (int, error) { return kernel.DestroySockets(a) }
 
 func (kernelLoopback) ListAddresses() ([]address, error) {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return nil, fmt.Errorf("finding the loopback interface: %w", err)
 	}
-	list, err := dump("addresses on lo", func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
+	list, err := kernel.Dump("addresses on lo", func() ([]netlink.Addr, error) { return netlink.AddrList(lo, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +77,7 @@ type kernelTable struct{}
 func (kernelTable) ListRoutes() ([]route, error) {
 	var out []route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		list, err := dump("routes", func() ([]netlink.Route, error) {
+		list, err := kernel.Dump("routes", func() ([]netlink.Route, error) {
 			return netlink.RouteListFiltered(family, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
 		})
 		if err != nil {
@@ -129,7 +113,7 @@ func (kernelTable) DeleteRoute(r route) error {
 }
 
 func (kernelTable) Egress(src, via netip.Addr) (int, bool, error) {
-	list, err := dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	list, err := kernel.Dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return 0, false, err
 	}

@@ -9,23 +9,24 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 )
 
 // Links returns the interfaces of this network namespace, with their addresses and
 // the next hops of the main table. ports are the MAC addresses of
 // the machine's own ports.
 func Links(ports []string) ([]device.Link, error) {
-	list, err := dump("interfaces", netlink.LinkList)
+	list, err := kernel.Dump("interfaces", netlink.LinkList)
 	if err != nil {
 		return nil, err
 	}
-	addresses, err := dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	addresses, err := kernel.Dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
 	if err != nil {
 		return nil, err
 	}
 	var routes []netlink.Route
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		some, err := dump("routes", func() ([]netlink.Route, error) {
+		some, err := kernel.Dump("routes", func() ([]netlink.Route, error) {
 			return netlink.RouteListFiltered(family, &netlink.Route{Table: unix.RT_TABLE_MAIN}, netlink.RT_FILTER_TABLE)
 		})
 		if err != nil {

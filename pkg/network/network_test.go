@@ -18,6 +18,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/test/netns"
 )
@@ -111,14 +112,14 @@ func settle(t *testing.T) {
 	within(t, patience, "every IPv6 address has its route", func() bool {
 		routed := map[string]bool{}
 		local := &netlink.Route{Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL}
-		routes, err := dump("local routes", func() ([]netlink.Route, error) {
+		routes, err := kernel.Dump("local routes", func() ([]netlink.Route, error) {
 			return netlink.RouteListFiltered(netlink.FAMILY_V6, local, netlink.RT_FILTER_TABLE|netlink.RT_FILTER_TYPE)
 		})
 		must(t, err)
 		for _, r := range routes {
 			routed[r.Dst.IP.String()] = true
 		}
-		addresses, err := dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
+		addresses, err := kernel.Dump("addresses", func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_V6) })
 		must(t, err)
 		return !slices.ContainsFunc(addresses, func(a netlink.Addr) bool { return !routed[a.IP.String()] })
 	})

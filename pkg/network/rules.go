@@ -10,6 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
@@ -144,7 +145,7 @@ func without(list, others []rule) []rule {
 func (kernelTable) ListRules() ([]rule, error) {
 	var out []rule
 	for _, family := range []int{netlink.FAMILY_V4, netlink.FAMILY_V6} {
-		list, err := dump("routing rules", func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
+		list, err := kernel.Dump("routing rules", func() ([]netlink.Rule, error) { return netlink.RuleList(family) })
 		if errors.Is(err, unix.EAFNOSUPPORT) || errors.Is(err, unix.EOPNOTSUPP) {
 			continue // a kernel without IPv6, or without rules
 		}

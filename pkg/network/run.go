@@ -8,6 +8,8 @@ import (
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/pkg/internal/kernel"
 )
 
 const (
@@ -120,6 +122,9 @@ func watchKernel(ctx context.Context, changed func()) error {
 	}
 	defer context.AfterFunc(ctx, s.Close)()
 	defer s.Close()
+	if err := kernel.IgnoreRenewals(s.GetFd()); err != nil {
+		return fmt.Errorf("subscribing to netlink events: %w", err)
+	}
 	changed() // what happened before the subscription
 	for {
 		messages, from, err := s.Receive()

@@ -1,4 +1,4 @@
-package network
+package kernel
 
 import (
 	"encoding/binary"
@@ -21,7 +21,7 @@ const (
 // `ss -K src A` does. A kernel without CONFIG_INET_DIAG_DESTROY answers
 // EOPNOTSUPP, one without the tcp_diag module ENOENT. Listeners stay: they may
 // be needed when the address comes back.
-func (kernelLoopback) DestroySockets(a netip.Addr) (int, error) {
+func DestroySockets(a netip.Addr) (int, error) {
 	families := []uint8{unix.AF_INET6}
 	if a.Is4() {
 		// A dual-stack listener accepts IPv4 connections on IPv6 sockets.
@@ -30,7 +30,7 @@ func (kernelLoopback) DestroySockets(a netip.Addr) (int, error) {
 	n := 0
 	var errs []error
 	for _, family := range families {
-		sockets, err := dump("TCP connections", func() ([]*netlink.Socket, error) { return netlink.SocketDiagTCP(family) })
+		sockets, err := Dump("TCP connections", func() ([]*netlink.Socket, error) { return netlink.SocketDiagTCP(family) })
 		if err != nil {
 			errs = append(errs, err)
 			continue

@@ -1,12 +1,10 @@
-package announce
+package health
 
 import (
 	"fmt"
 	"net/http"
 	"net/url"
 	"time"
-
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 const (
@@ -30,7 +28,7 @@ type podGate struct {
 // podGates returns the gates of the Services of a plan: those that were there, and new
 // ones. A Service that is announced already, and now turns Local, keeps its route until
 // its port says otherwise: kube-proxy opens that a moment later.
-func podGates(services []plan.ServiceAddress, were map[string]*podGate, past past, now time.Time) map[string]*podGate {
+func podGates(services []Address, were map[string]*podGate, past past, now time.Time) map[string]*podGate {
 	gates := map[string]*podGate{}
 	for _, s := range services {
 		if s.HealthURL == "" {

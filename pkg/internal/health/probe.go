@@ -1,4 +1,4 @@
-package announce
+package health
 
 import (
 	"context"
@@ -12,9 +12,8 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 	"time"
-
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 const (
@@ -33,6 +32,9 @@ const (
 // etcd has no leader each of the two checks blocks for up to 2 s.
 const withoutEtcd = "?exclude=etcd&exclude=etcd-readiness"
 
+// aloneSuffix is plan.Alone, which is on the same layer. The tests of package announce compare them.
+const aloneSuffix = withoutEtcd + "#alone"
+
 // Prober looks at one API server. It is used by one goroutine at a time.
 type Prober struct {
 	// Rest is how long Watch leaves an API server alone that was ready, if longer than usual.
@@ -42,13 +44,14 @@ type Prober struct {
 	alone       bool
 	client      *http.Client
 	loaded      os.FileInfo // of the CA file that client trusts
+	refused     bool        // the last probe found the port closed
 }
 
 // NewProber returns a prober of url, an API server's /readyz. The certificate
 // must be signed by the CA in the PEM file caFile, which is read when it is
 // there and again when it changes: it is made long after the speaker starts.
 func NewProber(url, caFile string) *Prober {
-	url, alone := strings.CutSuffix(url, plan.Alone)
+	url, alone := strings.CutSuffix(url, aloneSuffix)
 	return &Prober{url: url, caFile: caFile, alone: alone}
 }
 
@@ -61,6 +64,7 @@ type answer struct {
 // Probe asks once and takes at most 700 ms, unless the control plane is alone. The sentence
 // says what was found when the verdict is not Ready.
 func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
+	p.refused = false
 	if err := p.load(); err != nil {
 		return Failed, err.Error()
 	}
@@ -85,6 +89,7 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	case a.status == http.StatusOK:
 		return Ready, ""
 	case a.err != nil && !timedOut:
+		p.refused = errors.Is(a.err, syscall.ECONNREFUSED)
 		return Failed, fmt.Sprintf(noAnswer, a.err)
 	}
 	if rest == nil {
@@ -201,6 +206,16 @@ func (p *Prober) Close() {
 // with the last sentence, each time one of the two changes. The first report waits for a
 // verdict that would shut an open gate too: an agent that restarts finds its address announced.
 func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {
+	p.watch(ctx, false, report)
+}
+
+// WatchEagerly is like p.Watch, but confirms a refused connection at once. It is for an address with
+// a single holder, where every request fails until the gate shuts.
+func WatchEagerly(ctx context.Context, p *Prober, report func(open bool, why string)) {
+	p.watch(ctx, true, report)
+}
+
+func (p *Prober) watch(ctx context.Context, eager bool, report func(open bool, why string)) {
 	defer p.Close()
 	gate, inherited := Gate{}, Gate{open: true}
 	first, wasOpen, last := true, false, ""
@@ -221,6 +236,9 @@ func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) 
 		if sure := inherited.Next(verdict, time.Now()) == open; sure && (first || open != wasOpen || why != last) {
 			report(open, why)
 			first, wasOpen, last = false, open, why
+		}
+		if eager && p.refused && inherited.open {
+			pause = 0
 		}
 		select {
 		case <-ctx.Done():

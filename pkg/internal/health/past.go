@@ -1,10 +1,8 @@
-package announce
+package health
 
 import (
 	"net/netip"
 	"time"
-
-	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // Each change of a route makes routers distribute connections anew, and breaks some. So
@@ -17,7 +15,7 @@ const (
 	calm = 10 * time.Minute
 )
 
-// past is what is remembered of addresses of Services.
+// past is the history of each Service address, for flap damping.
 type past map[netip.Prefix]*course
 
 type course struct {
@@ -44,7 +42,7 @@ func (p past) rest(prefix netip.Prefix, now time.Time) time.Duration {
 
 // note takes down what is announced now. An address that left the plan is remembered for
 // a time, because a plan can come and go, too.
-func (p past) note(services []plan.ServiceAddress, announced []netip.Prefix, now time.Time) {
+func (p past) note(services []Address, announced []netip.Prefix, now time.Time) {
 	planned, out := map[netip.Prefix]bool{}, map[netip.Prefix]bool{}
 	for _, s := range services {
 		planned[s.Prefix] = true

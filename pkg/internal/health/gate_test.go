@@ -1,4 +1,4 @@
-package announce
+package health
 
 import (
 	"testing"

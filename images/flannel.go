@@ -25,7 +25,7 @@ var flannelPlugin = component{
 
 // flannelWithout are backends that are left out, as no manifest of muster's asks for them:
 // one needs a C compiler, others large libraries.
-var flannelWithout = []string{"alloc", "extension", "hostgw", "ipip", "ipsec", "tencentvpc", "udp", "wireguard"}
+var flannelWithout = []string{"alloc", "extension", "hostgw", "ipip", "ipsec", "tencentvpc", "udp"}
 
 // flannelSource copies flannel's module to dir, with nothing in the packages that are left
 // out, and returns a go.mod that takes the copy.
@@ -62,7 +62,7 @@ func (b *builder) flannelSource(ctx context.Context, dir string) (modfile string
 
 // flannelImages are laid out as the published ones, as far as muster's manifest asks.
 func (b *builder) flannelImages(bin, root string) ([]oci.Image, error) {
-	filters, err := proxyTools(root, b.arch, "usr/bin/dash", "usr/bin/sleep")
+	filters, err := proxyTools(root, b.arch, "usr/bin/dash", "usr/bin/sleep", "usr/bin/ip")
 	if err != nil {
 		return nil, fmt.Errorf("collecting flannel's tools from Debian: %w", err)
 	}

@@ -25,6 +25,13 @@ func TestFlannelSettings(t *testing.T) {
 		{network: "podNetwork: flannel, flannel: {port: 30001}", problem: "is used by NodePorts"},
 		{network: "podNetwork: flannel, flannel: {port: 9760}", problem: "is used by muster (spec.ports)"},
 		{network: "podNetwork: flannel, flannel: {port: 7000}", ports: "gossip: 7000", problem: "is used by muster (spec.ports)"},
+		{network: "podNetwork: flannel, podEncryption: wireguard, flannel: {mtu: 1400}", ports: "gossip: 8472", port: 51820},
+		{network: "podNetwork: flannel, podEncryption: none", ports: "gossip: 51820", port: 8472},
+		{network: "podNetwork: flannel, podEncryption: wireguard", ports: "gossip: 51821", problem: "is used by WireGuard"},
+		{network: "podNetwork: flannel, podEncryption: wireguard, flannel: {port: 4790}", problem: "is the VXLAN port"},
+		{network: "podNetwork: flannel, podEncryption: wireguard, flannel: {mtu: 1330}", kubernetes: ipv6, problem: "must be between 1360 and 65535"},
+		{network: "podNetwork: calico, podEncryption: wireguard", problem: "only available with flannel"},
+		{network: "podEncryption: wireguard", problem: "only available with flannel"},
 		{network: "podNetwork: calico, flannel: {mtu: 1400}", problem: "the pod network is not flannel"},
 	} {
 		c, problems := Parse("cluster.yaml", []byte(`apiVersion: muster/v1alpha1
@@ -45,7 +52,7 @@ spec:
 		}
 		var tunnel uint16
 		for _, l := range c.Spec.Listeners() {
-			if strings.Contains(l.What, "VXLAN") {
+			if strings.Contains(l.What, "pod traffic") {
 				tunnel = l.First
 			}
 		}

@@ -25,8 +25,11 @@ const (
 	AtLoopback = "loopback"
 )
 
-// TunnelPort returns the VXLAN port (UDP) of the pod network that muster installs, or 0 without one.
+// TunnelPort returns the first of TunnelPorts, or 0 if muster installs no pod network.
 func (n Network) TunnelPort() uint16 {
+	if n.encrypted() {
+		return wireGuardPorts.First
+	}
 	if n.PodNetwork == PodNetworkFlannel && n.Flannel.Port != 0 {
 		return n.Flannel.Port
 	}
@@ -44,8 +47,9 @@ func (s Spec) Listeners() []Listener {
 	all := s.Ports.Listeners()
 	if name, port := s.Network.PodNetwork, s.Network.TunnelPort(); port != 0 {
 		health := map[string]uint16{PodNetworkFlannel: FlannelHealthPort, PodNetworkCalico: calicoHealthPort}[name]
+		what := map[bool]string{false: "pod traffic (VXLAN)", true: "pod traffic (WireGuard)"}[s.Network.encrypted()]
 		all = append(all,
-			Listener{PortRange{port, port}, "udp", AtEvery, name, "pod traffic (VXLAN)", false, !slices.Contains(s.Kubernetes.Families(), 6)},
+			Listener{s.Network.TunnelPorts()[0], "udp", AtEvery, name, what, false, !slices.Contains(s.Kubernetes.Families(), 6)},
 			Listener{PortRange{health, health}, "tcp", AtLoopback, name, "health", false, false})
 	}
 	if port := s.Ports.LinkPort(); s.Network.UsesLink() {

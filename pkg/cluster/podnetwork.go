@@ -115,6 +115,7 @@ var manifestImage = regexp.MustCompile(`(?m)^[\s-]*image:.*$`)
 // podNetwork checks that a cluster gets one network for its pods.
 func (v *validator) podNetwork() {
 	v.flannel()
+	v.podEncryption()
 	if len(v.Spec.Network.Images()) == 0 {
 		return
 	}

@@ -37,7 +37,10 @@ func modulesFor(spec cluster.Spec, container bool) []module {
 	}
 	require := func(name, option, why string) { all = append(all, module{name, option, why, true}) }
 	mode := spec.Kubernetes.KubeProxyMode()
-	if flannel || calico {
+	if flannel && spec.Network.PodEncryption == cluster.PodEncryptionWireGuard {
+		// It has no parameters, but its version puts it into /sys/module even when it is built in.
+		require("wireguard", "CONFIG_WIREGUARD", "needed for network.podEncryption")
+	} else if flannel || calico {
 		require("vxlan", "CONFIG_VXLAN", "needed for the pod network's tunnels")
 	}
 	if mode == "iptables" {

@@ -69,11 +69,9 @@ func FirewallFor(spec cluster.Spec, d device.Device) Firewall {
 		Guarded:   spec.Ports.GuardedPorts(),
 		UDP:       []cluster.PortRange{{First: spec.Ports.Gossip, Last: spec.Ports.Gossip}},
 		NodePorts: cluster.NodePorts,
+		Tunnels:   spec.Network.TunnelPorts(),
 		Trusted:   slices.Concat(privateRanges, spec.Kubernetes.PodSubnets, rules.Trusted),
 		OnlyRoot:  rules.Metadata == cluster.MetadataRoot,
-	}
-	if port := spec.Network.TunnelPort(); port != 0 {
-		f.Tunnels = []cluster.PortRange{{First: port, Last: port}}
 	}
 	for _, o := range rules.Allow {
 		o.From = merged(o.From)

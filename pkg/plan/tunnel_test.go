@@ -14,3 +14,10 @@ func TestFirewallProtectsTheConfiguredFlannelPort(t *testing.T) {
 		t.Errorf("tunnel ports: %v", got)
 	}
 }
+
+func TestFirewallProtectsTheWireGuardPorts(t *testing.T) {
+	spec := cluster.Spec{Network: cluster.Network{PodNetwork: cluster.PodNetworkFlannel, PodEncryption: cluster.PodEncryptionWireGuard}}
+	if got := FirewallFor(spec, device.Device{}).Tunnels; !slices.Equal(got, []cluster.PortRange{{First: 51820, Last: 51821}}) {
+		t.Errorf("tunnel ports: %v", got)
+	}
+}

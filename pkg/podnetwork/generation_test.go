@@ -81,3 +81,22 @@ func TestForwardPolicyDrop(t *testing.T) {
 		}
 	}
 }
+
+func TestPodTrafficIsDiscardedWithoutTheTunnel(t *testing.T) {
+	const links = `set -e; for name in uplink tunnel; do ip link add $name up type veth peer name $name-peer; ip link set $name-peer up; done
+ip route add default dev uplink; ip -6 route add default dev uplink
+route() { for a in 10.56.1.2 fd01:0:0:1::2; do ip route get $a 2>/dev/null | grep -o 'dev [a-z]*' || echo discarded; done; }
+`
+	inNamespace := func(script string) ([]byte, error) {
+		return exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-c", links+script).CombinedOutput()
+	}
+	if _, err := inNamespace(""); err != nil {
+		t.Skip("requires ip and network namespaces: ", err)
+	}
+	hook := blockPlaintext(parsed(t, "    podSubnets: [10.56.0.0/16, \"fd01::/48\"]\n    serviceSubnets: [10.57.0.0/20, \"fd98::/108\"]",
+		"podNetwork: flannel, podEncryption: wireguard"))
+	got, err := inNamespace(hook + "ip route replace 10.56.0.0/16 dev tunnel; ip route replace fd01::/48 dev tunnel; " + hook + "route; ip link del tunnel; route")
+	if want := "dev tunnel\ndev tunnel\ndiscarded\ndiscarded\n"; err != nil || string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}

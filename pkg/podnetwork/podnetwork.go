@@ -77,8 +77,21 @@ func (g Generation) Manifest(spec cluster.Spec, lock []cluster.Pin) []byte {
 	return []byte(strings.NewReplacer(
 		"@DAEMON@", pinned(daemon, lock), "@PLUGIN@", pinned(plugin, lock), "@NETWORK@", g.network(spec),
 		"@ARGS@", strings.Join(args, ", "), "@ENDPOINT@", endpoint(spec.Kubernetes.Endpoint), "@HEALTH@", health,
-		"@FORWARD@", g.allowForwarding(spec.Kubernetes),
+		"@FORWARD@", blockPlaintext(spec)+g.allowForwarding(spec.Kubernetes),
 	).Replace(flannel))
+}
+
+// blockPlaintext returns shell commands that discard pod traffic while the WireGuard device is
+// missing. flannel deletes the device when it stops, and the default route would then carry that
+// traffic unencrypted. flannel's own routes have a lower metric.
+func blockPlaintext(spec cluster.Spec) (script string) {
+	if spec.Network.PodEncryption != cluster.PodEncryptionWireGuard {
+		return ""
+	}
+	for _, pods := range spec.Kubernetes.PodSubnets {
+		script += fmt.Sprintf("ip route replace blackhole %s metric 4096; ", pods)
+	}
+	return script
 }
 
 // allowForwarding returns shell commands that exempt pod traffic from a DROP policy in the FORWARD
@@ -115,8 +128,8 @@ func pinned(i cluster.Image, lock []cluster.Pin) string {
 	return i.String()
 }
 
-// network returns flannel's own configuration. flannel subtracts the VXLAN header from the MTU, which
-// defaults to that of the uplink.
+// network returns flannel's own configuration. flannel subtracts the tunnel's header from the MTU,
+// which defaults to that of the uplink.
 func (g Generation) network(spec cluster.Spec) string {
 	k := spec.Kubernetes
 	c := struct {
@@ -130,6 +143,11 @@ func (g Generation) network(spec cluster.Spec) string {
 		}
 	}{EnableNFTables: g.nftables(k)}
 	c.Backend.Type, c.Backend.Port, c.Backend.MTU = "vxlan", spec.Network.Flannel.Port, spec.Network.Flannel.MTU
+	if spec.Network.PodEncryption == cluster.PodEncryptionWireGuard {
+		// flannel keeps its key in /run/flannel, a host path, so the key survives pod restarts.
+		// Keepalives stay off: nodes are not behind NAT, and their traffic would grow quadratically.
+		c.Backend.Type = "wireguard"
+	}
 	for _, p := range k.PodSubnets {
 		if p.Addr().Is4() {
 			c.EnableIPv4, c.Network = true, p.String()

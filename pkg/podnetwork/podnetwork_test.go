@@ -45,6 +45,7 @@ func TestManifest(t *testing.T) {
 	for name, tt := range map[string]struct {
 		kubernetes string
 		flannel    string
+		encryption string
 		lock       []cluster.Pin
 	}{
 		"mtu-and-port": {kubernetes: "    kubeProxy: {mode: iptables}", flannel: "mtu: 1400, port: 4790"},
@@ -56,10 +57,14 @@ func TestManifest(t *testing.T) {
 				{Name: "flannel-cni-plugin", Version: "v0.0.1", AMD64: sum("b")}, // of another version: not this image
 			},
 		},
+		"wireguard": {
+			kubernetes: "    podSubnets: [10.244.0.0/16, \"fd01::/48\"]\n    serviceSubnets: [10.96.0.0/16, \"fd98::/108\"]",
+			flannel:    "mtu: 1400", encryption: ", podEncryption: wireguard",
+		},
 		"ipv6-first": {kubernetes: "    podSubnets: [\"fd01::/48\", 10.244.0.0/16]\n    serviceSubnets: [\"fd98::/108\", 10.96.0.0/16]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := Manifest(parsed(t, tt.kubernetes, "podNetwork: flannel, flannel: {"+tt.flannel+"}"), tt.lock)
+			got := Manifest(parsed(t, tt.kubernetes, "podNetwork: flannel, flannel: {"+tt.flannel+"}"+tt.encryption), tt.lock)
 			compare(t, name, got)
 		})
 	}

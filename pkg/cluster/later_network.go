@@ -9,7 +9,7 @@ import (
 )
 
 // neverIgnored are keys that stay visible in a server's own file, so that an agent that does not
-// know them refuses the file. By ignoring them, it would set up the server wrongly and for good.
+// know them refuses the file. By ignoring them, it would set up the server wrongly, which cannot be undone.
 var neverIgnored = []string{
 	nodePrefixKey, endpointKey + ".local", elasticIPsKey + "[].via", poolsKey + "[].via", poolsKey + "[].of",
 	"spec.network.nodeAddress", "spec.network.podEncryption",

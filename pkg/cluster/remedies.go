@@ -108,13 +108,14 @@ func bgpEntries[T interface{ Reached() string }](list, whole string, entries []T
 func (v *validator) withoutPoolRange(at string) string {
 	pools, i := v.Spec.Network.LoadBalancer.Pools, 0
 	_, _ = fmt.Sscanf(at, "spec.network.loadBalancer.pools[%d]", &i)
+	isBGP := func(p Pool) bool { return p.Reached() == ViaBGP }
 	switch list := parent(at); {
 	case v.writtenIndex(list, len(pools[i].Addresses)-1) != "0":
 		return "remove " + at
-	case pools[i].Reached() == ViaBGP && len(v.Spec.Network.LoadBalancer.PoolsVia(ViaBGP)) == 1:
+	case isBGP(pools[i]) && !slices.ContainsFunc(pools[:i], isBGP) && !slices.ContainsFunc(pools[i+1:], isBGP):
 	case len(pools) > 1:
 		return "remove " + parent(list)
-	case pools[i].Reached() != ViaBGP:
+	case !isBGP(pools[i]):
 		return "remove spec.network.loadBalancer"
 	}
 	return v.withoutServices()

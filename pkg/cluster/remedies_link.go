@@ -46,13 +46,15 @@ func (v *validator) linkInstead(ranges []sharedRange) string {
 func (v *validator) toLink(ranges []sharedRange) string {
 	const bgp = "spec.network.bgp."
 	var steps, unused []string
+	moved := map[string]bool{}
 	for _, r := range ranges {
-		steps = append(steps, "set "+r.entry+".via: link")
+		if !moved[r.entry] {
+			moved[r.entry], steps = true, append(steps, "set "+r.entry+".via: link")
+		}
 	}
-	steps = slices.Compact(steps)
 	var pools, elasticIPs bool // that stay with BGP
 	for _, r := range v.sharedRanges(ViaBGP) {
-		if !slices.ContainsFunc(ranges, func(moved sharedRange) bool { return moved.entry == r.entry }) {
+		if !moved[r.entry] {
 			pools, elasticIPs = pools || r.isPool, elasticIPs || !r.isPool
 		}
 	}

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 )
@@ -121,6 +121,8 @@ func (v *validator) linkAddresses(known knownServers) {
 			has[f], open[f] = true, open[f] || a.Address.IsSingleIP() && !a.Public
 		}
 	}
+	eligible, decided := v.eligibility(known)
+	examples := map[int]string{4: nets.example(4), 6: nets.example(6)}
 	const otherInterface = "; if the servers have another interface on that network, name it in network.link.interface"
 	for _, r := range ranges {
 		family := familyOf(r.first)
@@ -131,14 +133,14 @@ func (v *validator) linkAddresses(known knownServers) {
 			v.warnf(r.path, v.withoutRange(r), "%s cannot move between EC2 instances: a VPC does not forward ARP or broadcasts, which `via: link` requires", r.text)
 		case inside:
 			v.reservedAddresses(r, subnet)
-			if !r.isPool && !named {
-				v.holders(r, known)
+			if !r.isPool && !named && decided {
+				v.holders(r, known, eligible)
 			}
 		case named || !known.allAddresses || open[family]:
 		case !has[family]:
-			v.failf(r.path, v.withoutRange(r)+", or add each server's IPv"+fmt.Sprint(family)+" address to spec.static"+otherInterface, "no server can hold %s: the servers have no IPv%d address", r.text, family)
+			v.failf(r.path, v.withoutRange(r)+", or add each server's IPv"+strconv.Itoa(family)+" address to spec.static"+otherInterface, "no server can hold %s: the servers have no IPv%d address", r.text, family)
 		default:
-			v.failf(r.path, v.withoutRange(r)+", or use unused addresses in "+nets.example(family)+otherInterface, "no server can hold %s: it is not within any server's subnet", r.text)
+			v.failf(r.path, v.withoutRange(r)+", or use unused addresses in "+examples[family]+otherInterface, "no server can hold %s: it is not within any server's subnet", r.text)
 		}
 	}
 }
@@ -177,11 +179,7 @@ func (v *validator) reservedAddresses(r sharedRange, subnet netip.Prefix) {
 }
 
 // holders checks that an Elastic IP can move to each server that can become a control plane.
-func (v *validator) holders(r sharedRange, known knownServers) {
-	eligible, decided := v.eligibility(known)
-	if !decided {
-		return
-	}
+func (v *validator) holders(r sharedRange, known knownServers, eligible map[string]bool) {
 	var outside []string
 	for _, s := range known.list {
 		mayHold := func(a StaticAddress) bool {
@@ -212,9 +210,9 @@ func (v *validator) unroutedAddresses(known knownServers) {
 	if v.hasNeighbours() || v.Spec.Platform == PlatformPacket || v.Spec.Platform == PlatformVultr || v.formed {
 		return
 	}
-	nets := serverSubnets(known)
+	nets, fits := serverSubnets(known), v.linkFits()
 	for _, r := range v.sharedRanges(ViaBGP) {
-		if subnet, inside := nets.around(r); inside && v.linkFits()(r) {
+		if subnet, inside := nets.around(r); inside && fits(r) {
 			v.warnf(r.path, v.toLink([]sharedRange{r}), "%s is in the servers' subnet %s, but is configured for BGP, and the file lists no BGP neighbours", r.text, subnet)
 			return
 		}

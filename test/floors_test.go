@@ -95,7 +95,7 @@ func owner(pkg string) string {
 }
 
 // features are the packages of the agent. Each may import only those before it.
-var features = []string{"seam", "session", "drain", "turns", "rollout", "onlink", "routing", "elasticip", "joinpolicy", "membership", "formation", "upkeep", "apply", "etcdrestore", "servingcerts", "status"}
+var features = []string{"seam", "session", "drain", "turns", "rollout", "onlink", "routing", "elasticip", "joinpolicy", "membership", "formation", "upkeep", "apply", "etcdrestore", "servingcerts", "allowlist", "status"}
 
 func TestFeaturesImportInOrder(t *testing.T) {
 	const internal = "pkg/bootstrap/internal/"

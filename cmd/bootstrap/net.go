@@ -123,7 +123,7 @@ func renderKubeVIP(w io.Writer, spec cluster.Spec) error {
 func describedServers(c cluster.Cluster, stored string) ([]speakers.Server, error) {
 	var devices []device.Device
 	if c.Spec.Platform == cluster.PlatformStatic {
-		devices = plan.StaticDevices(c.Spec.Static)
+		devices = plan.DescribedDevices(c.Spec)
 	}
 	if len(devices) == 0 {
 		d, err := storedDevice(stored)
@@ -145,7 +145,8 @@ func describedServers(c cluster.Cluster, stored string) ([]speakers.Server, erro
 
 const netRoutesHelp = `bootstrap net routes adds the routes to the top-of-rack routers, using the stored metadata.
 muster-routes.service runs it at boot, before the kubelet starts. After that, the agent
-maintains the routes. The command does not change addresses on lo.
+maintains the routes. The command does not change addresses on lo. With network.nodeAddress:
+public, it also installs the firewall if that is missing.
 
 Usage: bootstrap net routes
 
@@ -168,7 +169,8 @@ var netRoutesCommand = cli.Command{
 			if err != nil {
 				return err
 			}
-			return machine.LayRoutes(ctx, *state, plan.ToRRoutes(d), newLog(s.Err, false))
+			// The firewall goes first, because the routes can take 10 s.
+			return errors.Join(restoreFirewall(ctx, d), machine.LayRoutes(ctx, *state, plan.ToRRoutes(d), newLog(s.Err, false)))
 		}
 	},
 }

@@ -126,7 +126,7 @@ func describedServers(spec cluster.Spec) (servers []describedServer, err error) 
 		return nil, nil
 	}
 	eligible := 0
-	for _, d := range plan.StaticDevices(spec.Static) {
+	for _, d := range plan.DescribedDevices(spec) {
 		s := describedServer{Device: d, role: string(member.Worker)}
 		if ok, err := plan.Eligible(spec.Servers.Eligible, d); err != nil {
 			return nil, err

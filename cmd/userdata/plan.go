@@ -293,7 +293,7 @@ func onlyAnnouncer(spec cluster.Spec) string {
 		return ""
 	}
 	var names []string
-	for _, d := range plan.StaticDevices(spec.Static) {
+	for _, d := range plan.DescribedDevices(spec) {
 		if ok, err := plan.Eligible(spec.Servers.Eligible, d); err == nil && ok && len(d.BGPNeighbors) > 0 {
 			names = append(names, d.Hostname)
 		}

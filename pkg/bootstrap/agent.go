@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/allowlist"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
@@ -55,6 +56,7 @@ type Machine struct {
 	Upkeep       Upkeep
 	TPM          TPM
 	Doctor       Doctor
+	Allowlist    AllowlistStore // used only with public node addresses
 
 	// Settle determines the hardware ID and the instance from the state on disk.
 	Settle func(d device.Device) (Settled, error)
@@ -76,6 +78,7 @@ type Agent struct {
 	routing    routing.Components
 	elasticIPs *elasticip.Holder
 	link       *onlink.Controller
+	allowlist  *allowlist.Keeper
 	joinPolicy joinpolicy.Components
 	membership membership.Components
 	formation  formation.Components
@@ -128,6 +131,7 @@ func New(m Machine) *Agent {
 		Restorer: host.Restorer, Etcd: host.Etcd, Journal: m.Journal, Encryption: m.Encryption, Revisions: m.Revisions,
 		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install,
 	})
+	a.allowlist = allowlist.New(s, allowlist.Deps{Firewall: m.Firewall, Store: m.Allowlist})
 	a.serving = servingcerts.New(s, servingcerts.Deps{AdminAPI: m.AdminAPI})
 	a.status = status.New(s, status.Deps{
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,

@@ -62,6 +62,7 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return err
 	}
 	background(a.routing.Network.Reconcile)
+	a.allowlist.Load()
 	work.Go(func() error { return a.routing.Network.RunFirewall(ctx, a.formation.Fitness.Recheck) })
 	background(a.session.Preparation.Run)
 
@@ -116,6 +117,7 @@ func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d elect
 	if err != nil {
 		return err
 	}
+	work.Go(func() error { return a.allowlist.Run(memberCtx, d) })
 	work.Go(func() error { return a.joinPolicy.Keys.Run(memberCtx) })
 	if err := a.runNode(memberCtx, work, d, role); err != nil || ctx.Err() != nil {
 		return err

@@ -32,6 +32,7 @@ type Server struct {
 	restoreHandler
 	statusHandler
 	monitorHandler
+	allowlistHandler
 }
 
 func newServer(a *Agent, applier applyHandler) *Server {
@@ -53,6 +54,7 @@ func newServer(a *Agent, applier applyHandler) *Server {
 		restoreHandler:    a.restore.Controller,
 		statusHandler:     a.status.Reporter,
 		monitorHandler:    a.status.Monitor,
+		allowlistHandler:  a.allowlist,
 	}
 }
 

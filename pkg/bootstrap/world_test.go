@@ -132,7 +132,9 @@ type testServer struct {
 	marks                     []plan.Marks // that its node was given
 	prepare                   func(context.Context, func(member.Preparation)) error
 	firewall                  member.FirewallStatus
-	guarded                   plan.Firewall     // as Firewall was told
+	guarded                   plan.Firewall   // as Firewall was told
+	allowlist                 agent.Allowlist // as stored
+	allowlistCalls            atomic.Int64
 	filter                    string            // the sentence about the reverse path filter
 	directoryPeers            []netip.Addr      // as Directory.Start was last told
 	generation                uint64            // that Directory.Start was last told

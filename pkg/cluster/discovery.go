@@ -162,7 +162,9 @@ func (v *validator) discoveryHint() string {
 			nodes = append(nodes, a)
 		}
 	}
-	if len(nodes) < 2 {
+	if len(nodes) < 2 && v.Spec.Network.PublicNodes() {
+		return "set spec.discovery: [{dns: servers}], or list public addresses of servers in its static key; the DNS name must resolve to the servers"
+	} else if len(nodes) < 2 {
 		return "set spec.discovery: [{subnet: private}], or list private addresses of servers in its static key"
 	}
 	return "set spec.discovery: [{static: " + addressList(nodes) + "}]"

@@ -101,7 +101,9 @@ func (v *validator) otherFamily() string {
 	families := v.Spec.Kubernetes.Families()
 	other, described := 10-families[0], false
 	for _, s := range v.Spec.Static {
-		if len(s.Addresses) > 0 && !slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool { return !a.Public && familyOf(a.Address.Addr()) == other }) {
+		if len(s.Addresses) > 0 && !slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool {
+			return v.Spec.Network.canBeNodeAddress(a) && familyOf(a.Address.Addr()) == other
+		}) {
 			return ""
 		}
 		described = described || len(s.Addresses) > 0
@@ -128,7 +130,7 @@ func (v *validator) serverFamilies(path string, s StaticServer, families []int, 
 		any[f], private[f] = true, private[f] || !a.Public
 	}
 	ranges := v.Spec.Kubernetes.ServiceSubnets
-	if !private[families[0]] && (private[4] || private[6]) {
+	if !v.Spec.Network.PublicNodes() && !private[families[0]] && (private[4] || private[6]) {
 		v.errorf(path, cmp.Or(switchFamily, fmt.Sprintf("add the server's own private IPv%d address", families[0])), "server %s has no private IPv%d address, but the first range in serviceSubnets is %s", cmp.Or(s.Hostname, s.ID), families[0], ranges[0])
 		return
 	}

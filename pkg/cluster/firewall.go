@@ -9,16 +9,19 @@ import (
 // Firewall restricts access to the Kubernetes and muster ports: 6443, 10250, 2379-2381, the
 // ports in spec.ports, and NodePorts. These ports remain open to private ranges (RFC 1918, RFC
 // 4193), podSubnets, and the ranges configured in this section. Other ports are not affected.
+// With `nodeAddress: public`, the members' addresses take the place of the private ranges.
 type Firewall struct {
 	// Mode enables or disables the firewall. If set to `auto`, the firewall is enabled if the
-	// server has a public address and its other addresses are in private ranges.
+	// server has a public address and its other addresses are in private ranges. With
+	// `nodeAddress: public`, it is always enabled.
 	Mode string `yaml:"mode,omitempty" allowed:"auto on off"`
 	// Trusted lists additional ranges that can access all protected ports. If the servers' network
 	// is not in a private range, it must be listed.
 	Trusted []netip.Prefix `yaml:"trusted,omitempty"`
 	// APIServerFrom lists the ranges that can access port 6443 on the Elastic IPs, or on all
-	// addresses if the endpoint is external. Workers with a public default route connect from
-	// their public addresses. Default: all sources.
+	// addresses if the endpoint is external or local, or is a server's public node address. Workers
+	// with a public default route connect from their public addresses. Default: all sources, but
+	// none for a local endpoint with private node addresses.
 	APIServerFrom []netip.Prefix `yaml:"apiServerFrom,omitempty"`
 	// Allow opens individual protected ports, usually NodePorts, to additional ranges.
 	Allow []Opening `yaml:"allow,omitempty"`
@@ -72,6 +75,7 @@ func (p Ports) GuardedPorts() []PortRange {
 
 func (v *validator) firewall() {
 	const at = "spec.network.firewall"
+	v.publicNodes()
 	f := v.Spec.Network.Firewall
 	if f.Mode == FirewallOff {
 		for key, n := range map[string]int{".allow": len(f.Allow), ".apiServerFrom": len(f.APIServerFrom), ".trusted": len(f.Trusted), ".metadata": len(f.Metadata)} {
@@ -88,7 +92,7 @@ func (v *validator) firewall() {
 		}
 	}
 	v.sources(at+".apiServerFrom", f.APIServerFrom)
-	if len(f.APIServerFrom) > 0 && v.Spec.Kubernetes.Endpoint.Address == "" && v.fine("spec.kubernetes.endpoint") {
+	if len(f.APIServerFrom) > 0 && v.Spec.Kubernetes.Endpoint.Address == "" && !v.Spec.Network.PublicNodes() && v.fine("spec.kubernetes.endpoint") {
 		v.errorf(at+".apiServerFrom", "remove it, or open port 6443 with network.firewall.allow", "has no effect without an endpoint")
 	}
 	guarded := append(v.Spec.Ports.GuardedPorts(), NodePorts)

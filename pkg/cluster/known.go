@@ -55,7 +55,9 @@ func (s Spec) knownServers() knownServers {
 		if len(server.Tags) == 0 {
 			server.Tags = commonTags
 		}
-		if j := slices.IndexFunc(entry.Addresses, func(a StaticAddress) bool { return !a.Public && familyOf(a.Address.Addr()) == family }); j >= 0 {
+		if j := slices.IndexFunc(entry.Addresses, func(a StaticAddress) bool {
+			return s.Network.canBeNodeAddress(a) && familyOf(a.Address.Addr()) == family
+		}); j >= 0 {
 			server.node = entry.Addresses[j].Address
 		}
 		for _, a := range server.addresses() {

@@ -21,6 +21,7 @@ type Listener struct {
 // Where servers listen.
 const (
 	AtPrivate  = "private address"
+	AtPublic   = "public address"
 	AtEvery    = "every address"
 	AtLoopback = "loopback"
 )
@@ -45,6 +46,11 @@ const FlannelHealthPort = 10253
 // Listeners are those of Ports, and of the pod network that muster installs.
 func (s Spec) Listeners() []Listener {
 	all := s.Ports.Listeners()
+	for i, l := range all {
+		if s.Network.PublicNodes() && l.At == AtPrivate {
+			all[i].At, all[i].Guarded = AtPublic, !slices.Contains(s.Ports.OpenPorts(), l.PortRange)
+		}
+	}
 	if name, port := s.Network.PodNetwork, s.Network.TunnelPort(); port != 0 {
 		health := map[string]uint16{PodNetworkFlannel: FlannelHealthPort, PodNetworkCalico: calicoHealthPort}[name]
 		what := map[bool]string{false: "pod traffic (VXLAN)", true: "pod traffic (WireGuard)"}[s.Network.encrypted()]

@@ -470,7 +470,7 @@ func problemRows() []problemRow {
 			"13:45: spec.static[0].addresses[0].gateway: 10.99.14.7 is not in 10.99.14.8/31, so the server cannot reach it (use the router's address in that subnet, such as 10.99.14.8; also check the prefix length)",
 		}},
 		{"static, public only", staticFile, "gateway: 10.99.14.8", "public: true", []string{
-			"13:9: spec.static[0].addresses: all addresses are public, but muster only listens on private addresses (remove spec.static[0].addresses[0].public, or add the private address)",
+			"13:9: spec.static[0].addresses: all addresses are public, but muster only listens on private addresses (remove spec.static[0].addresses[0].public, or add the private address; servers without a private network need network.nodeAddress: public)",
 		}},
 		{"static, match", staticFile, "{hostname: cp1}", "{hostname: cp1, mac: 52:54}", []string{
 			"9:14: spec.static[0].match: has 2 match criteria, expected exactly one (remove spec.static[0].match.mac, or remove spec.static[0].match.hostname)",

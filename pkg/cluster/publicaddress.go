@@ -17,6 +17,9 @@ func isPublic(a netip.Addr) bool {
 
 // publicAddresses finds public addresses that muster would treat as private.
 func (v *validator) publicAddresses(known knownServers) {
+	if v.Spec.Network.PublicNodes() {
+		return
+	}
 	const enable = `set spec.network.firewall.mode: "on"`
 	f := v.Spec.Network.Firewall
 	trusted := map[netip.Prefix]bool{}

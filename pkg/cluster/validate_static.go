@@ -40,8 +40,8 @@ func (v *validator) static(server bool) {
 			v.staticAddress(q, a)
 			private = private || !a.Public
 		}
-		if len(s.Addresses) > 0 && !private && v.fine(p+".addresses") {
-			v.errorf(p+".addresses", "remove "+p+".addresses[0].public, or add the private address", "all addresses are public, but muster only listens on private addresses")
+		if len(s.Addresses) > 0 && !private && !v.Spec.Network.PublicNodes() && v.fine(p+".addresses") {
+			v.errorf(p+".addresses", "remove "+p+".addresses[0].public, or add the private address; servers without a private network need network.nodeAddress: public", "all addresses are public, but muster only listens on private addresses")
 		}
 		for j, n := range s.BGPNeighbors {
 			v.neighbor(fmt.Sprintf("%s.bgpNeighbors[%d]", p, j), n)

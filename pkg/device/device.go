@@ -40,6 +40,8 @@ type Address struct {
 	// Block is what the platform cuts the prefixes of this network from, where it
 	// tells: the other servers of the network have theirs there too.
 	Block netip.Prefix `json:"block,omitzero"`
+	// Node marks a public address that takes the place of the private one. See WithPublicNode.
+	Node bool `json:"node,omitempty"`
 }
 
 // IsPrivate says whether an address is one of those that the Internet does not
@@ -65,8 +67,13 @@ type Neighbor struct {
 }
 
 // Private returns the first private address of a family (4 or 6) and whether
-// there is one.
+// there is one. After WithPublicNode, it returns the public address that takes its place.
 func (d Device) Private(family int) (Address, bool) {
+	for _, a := range d.Addresses {
+		if a.Node && a.Prefix.Addr().Is4() == (family == 4) {
+			return a, true
+		}
+	}
 	for _, a := range d.Addresses {
 		if !a.Public && a.Prefix.Addr().Is4() == (family == 4) {
 			return a, true
@@ -128,7 +135,7 @@ func (d Device) Missing() []string {
 	if d.Hostname == "" {
 		missing = append(missing, "hostname")
 	}
-	if !slices.ContainsFunc(d.Addresses, func(a Address) bool { return !a.Public }) {
+	if !slices.ContainsFunc(d.Addresses, func(a Address) bool { return !a.Public || a.Node }) {
 		missing = append(missing, "private address")
 	}
 	return missing

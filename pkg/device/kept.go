@@ -36,12 +36,17 @@ func (d Device) Kept(member Device, links []Link) (Device, []string) {
 // at puts an address before all others of its family.
 func (d Device) at(own Address) Device {
 	if i := slices.IndexFunc(d.Addresses, func(a Address) bool { return a.Prefix.Addr() == own.Prefix.Addr() }); i >= 0 && d.Addresses[i].Public == own.Public {
+		node := own.Node
 		own = d.Addresses[i]
+		own.Node = node
 	}
 	rest := slices.DeleteFunc(slices.Clone(d.Addresses), func(a Address) bool {
-		hides := own.Public && !a.Public && sameFamily(a.Prefix.Addr(), own.Prefix.Addr()) // private ones come first
+		hides := own.Public && !own.Node && !a.Public && sameFamily(a.Prefix.Addr(), own.Prefix.Addr()) // private ones come first
 		return hides || a.Prefix.Addr() == own.Prefix.Addr()
 	})
+	for i, a := range rest {
+		rest[i].Node = a.Node && !sameFamily(a.Prefix.Addr(), own.Prefix.Addr())
+	}
 	d.Addresses = append([]Address{own}, rest...)
 	return d
 }

@@ -31,6 +31,8 @@ type packetFilter interface {
 	Read(ctx context.Context) (*table, error)
 	// Replace replaces the table in one transaction. A nil table removes it.
 	Replace(ctx context.Context, t *table) error
+	// SetMembers replaces the elements of the members' sets in one transaction.
+	SetMembers(ctx context.Context, sets memberSets) error
 }
 
 // Keeper keeps what the last Set asked for. Its methods may be called from several
@@ -58,7 +60,7 @@ func New(stateFile string, log *slog.Logger) *Keeper {
 // Set takes f as the new order and leaves it to Run to carry it out.
 func (k *Keeper) Set(f plan.Firewall) {
 	k.mu.Lock()
-	k.desired, k.order = &f, digest(tableFor(f).String())
+	k.desired, k.order = &f, tableFor(f).digest()
 	k.mu.Unlock()
 	select {
 	case k.wake <- struct{}{}:
@@ -67,7 +69,7 @@ func (k *Keeper) Set(f plan.Firewall) {
 }
 
 // Look says whether the table is there, and whether it is as an agent's last pass left
-// it after the order f. It writes nothing.
+// it after the order f. It writes nothing, and ignores the members' addresses.
 func (k *Keeper) Look(ctx context.Context, f plan.Firewall) (there, right bool, err error) {
 	have, err := k.filter.Read(ctx)
 	if errors.Is(err, errUnsupported) && !f.Wanted() {
@@ -80,7 +82,7 @@ func (k *Keeper) Look(ctx context.Context, f plan.Firewall) (there, right bool, 
 		return have != nil, f.Wanted() == (have != nil), nil
 	}
 	m := k.recall()
-	return true, m.Order == digest(tableFor(f).String()) && m.Listing == digest(have.String()), nil
+	return true, m.Order == tableFor(f).digest() && m.Listing == have.digest(), nil
 }
 
 // List returns the table with its counters, in the format of nft list table. It returns
@@ -123,12 +125,14 @@ func withRemedy(err error, f plan.Firewall) error {
 	if !errors.Is(err, errUnsupported) {
 		return err
 	}
-	disable := "set spec.network.firewall.mode: off"
-	if !f.On {
-		disable = "remove spec.network.firewall.metadata"
+	disable := ", or set spec.network.firewall.mode: off"
+	if f.MembersOnly {
+		disable = ""
+	} else if !f.On {
+		disable = ", or remove spec.network.firewall.metadata"
 	}
 	return fmt.Errorf("%w: run modprobe -a nf_tables nft_ct nft_fib_inet nft_reject_inet; if a module is missing, install the package "+
-		"linux-image-$(uname -r) on Debian, linux-modules-$(uname -r) on Ubuntu or kernel-modules-core-$(uname -r) on the RHEL family, or %s", err, disable)
+		"linux-image-$(uname -r) on Debian, linux-modules-$(uname -r) on Ubuntu or kernel-modules-core-$(uname -r) on the RHEL family%s", err, disable)
 }
 
 // pass compares and writes, once.
@@ -201,14 +205,17 @@ func failed(err error) member.FirewallStatus {
 // with what was read back then, and not with want itself: otherwise a kernel that reports a
 // rule differently would cause endless rewrites.
 func (k *Keeper) ensure(ctx context.Context, order string, want *table) error {
-	right := memory{Version: memoryVersion, Order: order, Script: digest(want.String())}
+	right := memory{Version: memoryVersion, Order: order, Script: want.digest()}
 	have, err := k.filter.Read(ctx)
 	if err != nil {
 		return err
 	}
-	right.Listing = digest(have.String())
+	right.Listing = have.digest()
 	if have != nil && k.recall() == right {
-		return nil
+		if have.members.equal(want.members) {
+			return nil
+		}
+		return k.filter.SetMembers(ctx, want.members)
 	}
 	if err := k.filter.Replace(ctx, want); err != nil {
 		return err
@@ -218,7 +225,7 @@ func (k *Keeper) ensure(ctx context.Context, order string, want *table) error {
 	if err != nil {
 		return err
 	}
-	right.Listing = digest(have.String())
+	right.Listing = have.digest()
 	return k.remember(right)
 }
 

@@ -189,6 +189,11 @@ type fakeFilter struct {
 
 func (f *fakeFilter) Read(context.Context) (*table, error) { return f.table, f.unreadable }
 
+func (f *fakeFilter) SetMembers(_ context.Context, sets memberSets) error {
+	f.table.members = sets
+	return nil
+}
+
 func (f *fakeFilter) Replace(_ context.Context, t *table) error {
 	f.loads++
 	if f.loads <= f.fails {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"reflect"
@@ -18,6 +19,19 @@ import (
 // String returns the table as nft --stateless list table prints it.
 func (t *table) String() string { return t.format(false) }
 
+// digest identifies the table without the members' addresses, which are compared separately.
+func (t *table) digest() string {
+	if t == nil {
+		return digest("")
+	}
+	rules := *t
+	rules.members = memberSets{}
+	for name := range t.members {
+		rules.members[name] = nil
+	}
+	return digest(rules.String())
+}
+
 // format prints the table in nft's syntax. Drift detection compares this text, so an expression
 // that muster does not write is never skipped: it is printed raw, in brackets.
 func (t *table) format(counters bool) string {
@@ -31,6 +45,11 @@ func (t *table) format(counters bool) string {
 	if t.others != 0 {
 		sections = append(sections, fmt.Sprintf("\t# chains, sets or other objects that are not shown: %d\n", t.others))
 	}
+	for _, ip := range families {
+		if addresses, ok := t.members[ip.members]; ok {
+			sections = append(sections, formatSet(ip, addresses))
+		}
+	}
 	for _, c := range t.chains {
 		var b strings.Builder
 		fmt.Fprintf(&b, "\tchain %s {\n", c.name)
@@ -43,6 +62,19 @@ func (t *table) format(counters bool) string {
 		sections = append(sections, b.String()+"\t}\n")
 	}
 	return "table inet " + Table + " {\n" + strings.Join(sections, "\n") + "}\n"
+}
+
+// formatSet prints a set of members. Like nft, it puts two IPv4 addresses or one IPv6 address on a line.
+func formatSet(ip family, addresses []netip.Addr) string {
+	text := fmt.Sprintf("\tset %s {\n\t\ttype %s\n", ip.members, ip.source.key.Name)
+	var lines []string
+	for part := range slices.Chunk(addresses, map[family]int{ipv4: 2, ipv6: 1}[ip]) {
+		lines = append(lines, strings.ReplaceAll(strings.Trim(fmt.Sprint(part), "[]"), " ", ", "))
+	}
+	if len(lines) > 0 {
+		text += "\t\telements = { " + strings.Join(lines, ",\n\t\t\t     ") + " }\n"
+	}
+	return text + "\t}\n"
 }
 
 var (
@@ -69,10 +101,14 @@ func (h *hook) String() string {
 }
 
 // phrases are the terms that have no parameters.
-var phrases = map[string]term{
-	`iif "lo"`: fromLoopback, "meta skuid != 0": notRoot, "fib daddr type local": toThisServer, "ct state established,related": established,
-	"accept": accept, "drop": drop, "jump " + guardChain: jumpToGuard, "reject with tcp reset": reset,
-}
+var phrases = func() map[string]term {
+	all := podInterfaces()
+	maps.Copy(all, map[string]term{
+		`iif "lo"`: fromLoopback, "meta skuid != 0": notRoot, "fib daddr type local": toThisServer, "ct state established,related": established,
+		"accept": accept, "drop": drop, "jump " + guardChain: jumpToGuard, "reject with tcp reset": reset, "ct direction reply": replies,
+	})
+	return all
+}()
 
 func (r rule) format(counters bool) string {
 	var words []string
@@ -161,6 +197,10 @@ func (f field) formatOperand(exprs []expr.Any) (text string, n int) {
 			words = append(words, f.formatInterval(i))
 		}
 		return "{ " + strings.Join(words, ", ") + " }", 1
+	case *expr.Lookup:
+		if *e == (expr.Lookup{SourceRegister: register, SetName: e.SetName}) {
+			return "@" + e.SetName, 1
+		}
 	case *expr.Cmp:
 		i = single(e.Data)
 	case *expr.Range:

@@ -70,6 +70,18 @@ func interruptWhenDone(ctx context.Context, c *netlink.Conn) {
 // replace sends one batch. The kernel applies all of it or nothing, so packets see either the old
 // table or the new one.
 func replace(ctx context.Context, t *table) error {
+	return transact(ctx, func(b *batch) error {
+		b.conn.AddTable(b.table) // deleting a table that does not exist would fail
+		b.conn.DelTable(b.table)
+		if t == nil {
+			return nil
+		}
+		return b.add(t)
+	})
+}
+
+// transact commits the messages that fill adds, in one transaction.
+func transact(ctx context.Context, fill func(*batch) error) error {
 	ctx, cancel := context.WithTimeout(ctx, netlinkTimeout)
 	defer cancel()
 	conn, err := nftables.New(nftables.WithSockOptions(func(c *netlink.Conn) error {
@@ -82,12 +94,8 @@ func replace(ctx context.Context, t *table) error {
 		return err
 	}
 	b := batch{conn: conn, table: &nftables.Table{Family: nftables.TableFamilyINet, Name: Table}}
-	conn.AddTable(b.table) // deleting a table that does not exist would fail
-	conn.DelTable(b.table)
-	if t != nil {
-		if err := b.add(t); err != nil {
-			return err
-		}
+	if err := fill(&b); err != nil {
+		return err
 	}
 	return conn.Flush()
 }
@@ -101,6 +109,14 @@ type batch struct {
 
 func (b *batch) add(t *table) error {
 	b.conn.AddTable(b.table)
+	for _, ip := range families {
+		if addresses, ok := t.members[ip.members]; ok {
+			set := b.memberSet(ip)
+			if err := errors.Join(b.conn.AddSet(set, nil), b.addMembers(set, addresses)); err != nil {
+				return err
+			}
+		}
+	}
 	for _, c := range t.chains { // before any rule, because a jump needs its target
 		added := &nftables.Chain{Table: b.table, Name: c.name}
 		if c.hook != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/google/nftables"
@@ -61,9 +62,10 @@ func (r *reader) table() *table {
 			t.chains = append(t.chains, chain{name: name, hook: r.hook(a), rules: rules[name]})
 		}
 	}
+	t.members = r.members()
 	// The use count reveals what was not read, such as a foreign chain with a drop policy and no rules.
 	// It does not include anonymous sets.
-	t.others = int(found[0].uint32(unix.NFTA_TABLE_USE)) - len(t.chains)
+	t.others = int(found[0].uint32(unix.NFTA_TABLE_USE)) - len(t.chains) - len(t.members)
 	return t
 }
 
@@ -122,7 +124,28 @@ func (r *reader) set(name string) *inSet {
 	if len(found) == 0 || found[0].uint32(unix.NFTA_SET_FLAGS)&unix.NFT_SET_ANONYMOUS == 0 {
 		return nil
 	}
-	var elements []nftables.SetElement
+	return &inSet{intervals: fromElements(r.elements(name), found[0].uint32(unix.NFTA_SET_FLAGS)&unix.NFT_SET_INTERVAL != 0)}
+}
+
+// members returns the sets of members that exist.
+func (r *reader) members() memberSets {
+	sets := memberSets{}
+	for _, ip := range families {
+		if len(r.get(unix.NFT_MSG_GETSET, 0, stringAttribute(unix.NFTA_SET_NAME, ip.members))) == 0 {
+			continue
+		}
+		var addresses []netip.Addr
+		for _, e := range r.elements(ip.members) {
+			a, _ := netip.AddrFromSlice(e.Key)
+			addresses = append(addresses, a)
+		}
+		slices.SortFunc(addresses, netip.Addr.Compare)
+		sets[ip.members] = addresses
+	}
+	return sets
+}
+
+func (r *reader) elements(name string) (elements []nftables.SetElement) {
 	for _, message := range r.get(unix.NFT_MSG_GETSETELEM, netlink.Dump, stringAttribute(unix.NFTA_SET_ELEM_LIST_SET, name)) {
 		for _, a := range r.list(message[unix.NFTA_SET_ELEM_LIST_ELEMENTS]) {
 			elements = append(elements, nftables.SetElement{
@@ -131,7 +154,7 @@ func (r *reader) set(name string) *inSet {
 			})
 		}
 	}
-	return &inSet{intervals: fromElements(elements, found[0].uint32(unix.NFTA_SET_FLAGS)&unix.NFT_SET_INTERVAL != 0)}
+	return elements
 }
 
 // get requests objects of muster's table. It returns nothing for an object that does not exist.

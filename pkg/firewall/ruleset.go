@@ -30,9 +30,10 @@ const nodePortPriority = -110
 
 // table is the content of muster's table, either as planned or as read from the kernel.
 type table struct {
-	flags  uint32
-	chains []chain
-	others int // the number of objects that another program added, and that were not read
+	flags   uint32
+	chains  []chain
+	members memberSets
+	others  int // the number of objects that another program added, and that were not read
 }
 
 type chain struct {
@@ -78,7 +79,7 @@ func tableFor(f plan.Firewall) *table {
 	if !f.Wanted() {
 		return nil
 	}
-	var t table
+	t := table{members: memberSetsFor(f)}
 	if f.On {
 		t.chains = append(portChains(f), guard(f))
 	}
@@ -98,6 +99,9 @@ func portChains(f plan.Firewall) []chain {
 	input.add("", ipv4.packets(), udp, toPorts(f.Tunnels...), jumpToGuard)
 	nodePorts := chain{name: nodePortChain, hook: &hook{number: unix.NF_INET_PRE_ROUTING, priority: nodePortPriority}}
 	nodePorts.add("", protocols(unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP), toPorts(f.NodePorts), toThisServer, jumpToGuard)
+	for _, ip := range families {
+		nodePorts.add("pod and Service addresses", ip.packets(), ip.destination.within(f.Internal), jumpToGuard)
+	}
 	return []chain{input, nodePorts}
 }
 
@@ -105,23 +109,30 @@ func portChains(f plan.Firewall) []chain {
 func guard(f plan.Firewall) chain {
 	c := chain{name: guardChain}
 	c.add("this server itself", fromLoopback, accept)
-	c.add("", established, accept)
+	local := always
+	if f.MembersOnly {
+		c.admitMembers()
+		local = toThisServer // the chain also sees packets for pods and Services
+	} else {
+		c.add("", established, accept)
+	}
 	for _, ip := range families {
 		c.add("the servers' own networks", ip.packets(), ip.from(f.Trusted), accept)
 	}
+	c.add("new servers", toPorts(f.Open...), local, accept)
 	for _, ip := range families {
 		endpoint := always
 		if !f.AnyAddress {
 			endpoint = ip.to(f.APIServer...)
 		}
-		c.add("clients of the endpoint", ip.packets(), endpoint, ip.from(f.APIServerFrom), tcp, toPort(plan.APIServerPort), accept)
+		c.add("clients of the endpoint", ip.packets(), endpoint, ip.from(f.APIServerFrom), tcp, toPort(plan.APIServerPort), local, accept)
 	}
 	for _, ip := range families {
 		c.add("beats on the link", ip.packets(), ip.to(f.BeatsTo...), udp, toPort(f.BeatPort), accept)
 	}
 	for _, o := range f.Allow {
 		for _, ip := range families {
-			c.add("network.firewall.allow", ip.packets(), ip.from(o.From), toPorts(cluster.PortRange{First: o.Port, Last: o.Last()}), accept)
+			c.add("network.firewall.allow", ip.packets(), ip.from(o.From), toPorts(cluster.PortRange{First: o.Port, Last: o.Last()}), local, accept)
 		}
 	}
 	c.add("a new connection from elsewhere", count, drop)
@@ -143,25 +154,29 @@ func refuseMetadata(f plan.Firewall, name string, at uint32, clients term, comme
 type family struct {
 	number              byte
 	source, destination field
+	members             string // the name of the set of members' addresses
 }
 
 var (
-	ipv4     = family{unix.NFPROTO_IPV4, ipSource, ipDestination}
-	ipv6     = family{unix.NFPROTO_IPV6, ip6Source, ip6Destination}
+	ipv4     = family{unix.NFPROTO_IPV4, ipSource, ipDestination, "members4"}
+	ipv6     = family{unix.NFPROTO_IPV6, ip6Source, ip6Destination, "members6"}
 	families = []family{ipv4, ipv6}
 )
 
 func (ip family) packets() term { return nfproto.in(single([]byte{ip.number})) }
 
 // from matches the prefixes of this family. It must follow packets.
-func (ip family) from(prefixes []netip.Prefix) term {
+func (ip family) from(prefixes []netip.Prefix) term { return ip.source.within(prefixes) }
+
+// within matches an address field against the prefixes of its family.
+func (f field) within(prefixes []netip.Prefix) term {
 	var list []interval
 	for _, p := range prefixes {
-		if a := p.Addr().AsSlice(); len(a) == int(ip.source.key.Bytes) {
+		if a := p.Addr().AsSlice(); len(a) == int(f.key.Bytes) {
 			list = append(list, prefixInterval(a, p.Bits()))
 		}
 	}
-	return ip.source.in(list...)
+	return f.in(list...)
 }
 
 // to matches the addresses of this family. It must follow packets.

@@ -34,6 +34,7 @@ var (
 		and(native(expr.CtStateBitESTABLISHED | expr.CtStateBitRELATED)),
 		compare(expr.CmpOpNeq, native(0)),
 	}}
+	replies = term{{&expr.Ct{Register: register, Key: expr.CtKeyDIRECTION}, compare(expr.CmpOpEq, []byte{1})}} // IP_CT_DIR_REPLY
 
 	count       = term{{&expr.Counter{}}}
 	accept      = term{{&expr.Verdict{Kind: expr.VerdictAccept}}}

@@ -97,6 +97,9 @@ const (
 	CNIConfDir     = "/etc/cni/net.d"
 )
 
+// Allowlist holds the members' addresses for the firewall, with public node addresses.
+const Allowlist = "/var/lib/muster/allowlist.json"
+
 // Units that the agent or the image installs.
 const (
 	UnitFetch          = "muster-fetch.service"

@@ -64,6 +64,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Metadata:     platform{cluster: c, file: layout.Device, timeout: copyTimeout, machine: here, member: func(h device.Hardware) bool { return isMember("/", h) }, log: log},
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
+		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/shape"
 )
 
@@ -193,6 +194,9 @@ func (r *Reader) conclude(f Finding, d device.Device, facts Facts) (Finding, err
 	if err != nil {
 		return f, fmt.Errorf("metadata: %w", err)
 	}
+	if settled, err = plan.SelectNodeAddress(r.spec, settled, facts.Links); err != nil {
+		return f, fmt.Errorf("metadata: %w", err)
+	}
 	if r.machine.Member != nil {
 		var stays []string
 		settled, stays = settled.Kept(*r.machine.Member, facts.Links)
@@ -246,6 +250,7 @@ func Conclude(spec cluster.Spec, platform string, docs shape.Documents, from []s
 		d, notes = d.WithoutElastic(elasticIPs(spec))
 		f.Notes = append(f.Notes, notes...)
 	}
+	d, _ = plan.SelectNodeAddress(spec, d, nil) // the kernel may know the address
 	d.Platform = platform
 	f.Device, f.Missing = d, d.Missing()
 	return f, nil

@@ -70,6 +70,7 @@ func (r *Reader) described() (bool, error) {
 		return false, fmt.Errorf("metadata: %w", err)
 	}
 	d, _, err := overlay(device.Device{}, r.spec.Static, facts, false)
+	d, _ = plan.SelectNodeAddress(r.spec, d, nil) // conclude reports the error
 	return err == nil && len(d.Missing()) == 0, err
 }
 

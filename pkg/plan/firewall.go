@@ -25,6 +25,14 @@ type Firewall struct {
 	Tunnels []cluster.PortRange
 	// Trusted may reach every guarded port.
 	Trusted []netip.Prefix
+	// MembersOnly is set with public node addresses. No range is then trusted for being private:
+	// Members are admitted, and pods by the interface that they send from.
+	MembersOnly bool
+	Members     []netip.Addr
+	// Open are guarded ports that admit any source.
+	Open []cluster.PortRange
+	// Internal are the pod and Service ranges, which strangers must not reach through this server.
+	Internal []netip.Prefix
 	// APIServer are the addresses whose port 6443 is open to APIServerFrom; AnyAddress
 	// stands for all of this server.
 	APIServer     []netip.Addr
@@ -70,7 +78,7 @@ func FirewallFor(spec cluster.Spec, d device.Device) Firewall {
 		UDP:       []cluster.PortRange{{First: spec.Ports.Gossip, Last: spec.Ports.Gossip}},
 		NodePorts: cluster.NodePorts,
 		Tunnels:   spec.Network.TunnelPorts(),
-		Trusted:   slices.Concat(privateRanges, spec.Kubernetes.PodSubnets, rules.Trusted),
+		Trusted:   slices.Clone(rules.Trusted),
 		OnlyRoot:  rules.Metadata == cluster.MetadataRoot,
 	}
 	for _, o := range rules.Allow {
@@ -87,29 +95,16 @@ func FirewallFor(spec cluster.Spec, d device.Device) Firewall {
 		f.Trusted = append(f.Trusted, e.Address)
 		f.APIServer = append(f.APIServer, e.Address.Addr())
 	}
-	for _, a := range d.Addresses {
-		f.Trusted = append(f.Trusted, netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen()))
-		if !a.Public {
-			f.Trusted = append(f.Trusted, a.Prefix)
-		}
+	if spec.Network.PublicNodes() {
+		f.On, f.Why, f.MembersOnly = true, "", true
+		f.Open, f.Internal = spec.Ports.OpenPorts(), merged(slices.Concat(spec.Kubernetes.PodSubnets, spec.Kubernetes.ServiceSubnets))
+	} else {
+		f.Trusted = append(f.Trusted, serverNetworks(spec, d)...)
 	}
-	for _, s := range spec.Static {
-		for _, a := range s.Addresses {
-			if !a.Public {
-				f.Trusted = append(f.Trusted, a.Address)
-			}
-		}
-	}
-	for _, way := range spec.Discovery {
-		for _, a := range way.Static {
-			f.Trusted = append(f.Trusted, netip.PrefixFrom(a, a.BitLen()))
-		}
-		if p, err := netip.ParsePrefix(way.Subnet); err == nil { // not private: that is trusted
-			f.Trusted = append(f.Trusted, p)
-		}
-	}
-	// Whatever leads to an external endpoint sends to an address of the server's own.
-	f.AnyAddress = spec.Kubernetes.Endpoint.External
+	// Without a shared address, clients and load balancers connect to the server's own addresses. A
+	// cluster on a private network does not open them to the Internet unless the file asks for it.
+	endpoint := spec.Kubernetes.Endpoint
+	f.AnyAddress = endpoint.External || endpoint.Local && (f.MembersOnly || len(rules.APIServerFrom) > 0) || endpoint.Address == "" && f.MembersOnly
 	if f.AnyAddress || len(f.APIServer) > 0 {
 		f.APIServerFrom = merged(rules.APIServerFrom)
 		if len(rules.APIServerFrom) == 0 {
@@ -119,6 +114,33 @@ func FirewallFor(spec cluster.Spec, d device.Device) Firewall {
 	f.Trusted = merged(f.Trusted)
 	slices.SortFunc(f.APIServer, netip.Addr.Compare)
 	return f
+}
+
+// serverNetworks returns the ranges that hold the servers and pods of a cluster on a private network.
+func serverNetworks(spec cluster.Spec, d device.Device) []netip.Prefix {
+	ranges := slices.Concat(privateRanges, spec.Kubernetes.PodSubnets)
+	for _, a := range d.Addresses {
+		ranges = append(ranges, netip.PrefixFrom(a.Prefix.Addr(), a.Prefix.Addr().BitLen()))
+		if !a.Public {
+			ranges = append(ranges, a.Prefix)
+		}
+	}
+	for _, s := range spec.Static {
+		for _, a := range s.Addresses {
+			if !a.Public {
+				ranges = append(ranges, a.Address)
+			}
+		}
+	}
+	for _, way := range spec.Discovery {
+		for _, a := range way.Static {
+			ranges = append(ranges, netip.PrefixFrom(a, a.BitLen()))
+		}
+		if p, err := netip.ParsePrefix(way.Subnet); err == nil { // not private: that is trusted
+			ranges = append(ranges, p)
+		}
+	}
+	return ranges
 }
 
 // firewallOn decides what auto means on this server.

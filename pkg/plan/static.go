@@ -12,6 +12,10 @@ import (
 // StaticDevices are the devices that spec.static describes completely. Entries that
 // only correct what a platform says are left out.
 func StaticDevices(servers []cluster.StaticServer) []device.Device {
+	return staticDevices(servers, func(d device.Device) device.Device { return d })
+}
+
+func staticDevices(servers []cluster.StaticServer, adapt func(device.Device) device.Device) []device.Device {
 	// Only the last entry for all servers that has tags, and the last that has neighbours, count.
 	var common cluster.StaticServer
 	for _, s := range servers {
@@ -28,7 +32,7 @@ func StaticDevices(servers []cluster.StaticServer) []device.Device {
 			continue
 		}
 		d := ApplyStatic(ApplyStatic(device.Device{}, own), common) // what is for all needs the addresses
-		if d = ApplyStatic(d, own); len(d.Missing()) == 0 {
+		if d = adapt(ApplyStatic(d, own)); len(d.Missing()) == 0 {
 			out = append(out, d)
 		}
 	}

@@ -82,6 +82,9 @@ func AgentHandler(s Serving, who Identify) http.Handler {
 	handle(mux, who, "POST /v1/keys", s.Keys)
 	handle(mux, who, "POST /v1/encryption", s.Encryption)
 	handle(mux, who, "POST /v1/encryption/set", silent(s.SetEncryption))
+	if a, ok := s.(allowlistServer); ok {
+		handle(mux, who, "POST /v1/allowlist", a.Allowlist)
+	}
 	return mux
 }
 

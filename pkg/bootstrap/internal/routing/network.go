@@ -38,10 +38,9 @@ func (n *HostNetwork) AddRoutes(ctx context.Context, void bool) error {
 // Reconcile keeps routes and addresses in their desired state until ctx is cancelled.
 func (n *HostNetwork) Reconcile(ctx context.Context) error { return n.network.Run(ctx) }
 
-// RunFirewall installs the firewall and then maintains it. It publishes each change in the status, and
+// RunFirewall installs the configured firewall and maintains it. It publishes each change in the status, and
 // then calls changed. A failure does not stop the agent.
 func (n *HostNetwork) RunFirewall(ctx context.Context, changed func()) error {
-	n.firewall.Set(plan.FirewallFor(n.Cluster.Spec, n.Self.Device))
 	return n.firewall.Run(ctx, func(f member.FirewallStatus) {
 		n.Board.Update(func(s *member.Status) { s.Network.Firewall = f })
 		changed()

@@ -54,6 +54,9 @@ const bgpPort, mdnsPort, metalLBPort = 179, 5353, 7946
 // Rules returns what a server must accept. The sources are those of muster's own firewall.
 func Rules(spec cluster.Spec, d device.Device) (rules []Rule) {
 	f := plan.FirewallFor(spec, d)
+	if f.MembersOnly { // these rules cannot follow the members, so muster's own table selects the sources
+		f.Trusted = []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
+	}
 	ipv6Pods := slices.ContainsFunc(spec.Kubernetes.PodSubnets, func(p netip.Prefix) bool { return p.Addr().Is6() })
 	ipv6Address := slices.ContainsFunc(d.Addresses, func(a device.Address) bool { return a.Prefix.Addr().Is6() })
 	ipv6 := ipv6Pods || ipv6Address

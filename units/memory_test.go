@@ -10,7 +10,7 @@ import (
 // What runs always and listens has a limit to its memory: else the kernel would end
 // pods in its place, since it prefers them.
 func TestMemoryIsBounded(t *testing.T) {
-	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce} {
+	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitBalancer} {
 		text := all(t)[name]
 		if !strings.Contains(text, "\nOOMScoreAdjust=-") || !strings.Contains(text, "\nMemoryMax=") {
 			t.Errorf("%s is spared by the kernel and has no MemoryMax=", name)

@@ -56,7 +56,7 @@ func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
-		layout.UnitHost, layout.UnitPackages,
+		layout.UnitHost, layout.UnitPackages, layout.UnitHosts, layout.UnitBalancer,
 	}
 	for _, n := range want {
 		if have[n] == "" {
@@ -114,6 +114,9 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitTPM, "\nCapabilityBoundingSet=CAP_DAC_OVERRIDE\nDevicePolicy=closed\n"}, // the device may belong to tss
 		{layout.UnitHost, "ExecStart=" + p.Agent() + " host --for-agent " + layout.HostRequests},
 		{layout.UnitPackages, "ExecStart=" + p.Agent() + " host --for-agent " + layout.PackageRequests},
+		{layout.UnitBalancer, "ConditionPathExists=" + layout.BalancerPlan},
+		{layout.UnitBalancer, "\nCapabilityBoundingSet=\n"},
+		{layout.UnitHosts, "ExecStart=" + p.Agent() + " etc-hosts"},
 		{layout.UnitNotice, "cat " + layout.Notice},
 		{layout.UnitDrive, "ExecStart=" + p.Agent() + " drive"},
 		{layout.UnitDrive, "RuntimeDirectory=" + strings.TrimPrefix(layout.Drive, "/run/")},
@@ -143,6 +146,7 @@ var cloudUnit = regexp.MustCompile(`cloud-[a-z-]+\.(service|target)`)
 
 func TestOnlyWhatStartsAtBootIsEnabled(t *testing.T) {
 	enabled := map[string]bool{layout.UnitFetch: true, layout.UnitAgent: true, layout.UnitKubelet: true, layout.UnitContainerd: true, layout.UnitRoutes: true, layout.UnitUpgrade: true}
+	enabled[layout.UnitHosts], enabled[layout.UnitBalancer] = true, true // only with a local endpoint
 	for name, text := range all(t) {
 		if got := strings.Contains(text, "\n[Install]\n"); got != enabled[name] {
 			t.Errorf("%s: [Install] present: %t, want %t", name, got, enabled[name])
@@ -240,7 +244,7 @@ func TestVerifySeesACycle(t *testing.T) {
 // 30 is an exposure of 3.0; a plain service of root has 9.6.
 func TestSecurity(t *testing.T) {
 	dir := root(t)
-	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitDrive} {
+	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitDrive, layout.UnitHosts, layout.UnitBalancer} {
 		cmd := exec.CommandContext(t.Context(), "systemd-analyze", "security", "--offline=true", "--root="+dir, "--threshold=30", "--no-pager", name)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			lines := strings.Split(strings.TrimSpace(string(out)), "\n")

@@ -8,6 +8,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/allowlist"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/endpoint"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
@@ -15,6 +16,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/onlink"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/servingcerts"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
@@ -65,6 +67,8 @@ type Machine struct {
 	// AdminAPI connects to this control plane's API server as an administrator. It may be nil, which
 	// disables the approval of kubelet serving certificates.
 	AdminAPI func() (*kubeapi.API, error)
+	// LocalEndpoint is used only if the cluster has a local endpoint.
+	LocalEndpoint seam.LocalEndpoint
 }
 
 // Agent is one run of the agent. Each feature is a package under internal/.
@@ -79,6 +83,7 @@ type Agent struct {
 	elasticIPs *elasticip.Holder
 	link       *onlink.Controller
 	allowlist  *allowlist.Keeper
+	endpoint   *endpoint.Follower
 	joinPolicy joinpolicy.Components
 	membership membership.Components
 	formation  formation.Components
@@ -116,6 +121,7 @@ func New(m Machine) *Agent {
 	a.elasticIPs = elasticip.New(s, elasticip.Deps{
 		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, StopLink: a.link.Stop, EtcdDiverged: etcdDiverged,
 	})
+	a.endpoint = endpoint.New(s, endpoint.Deps{Host: m.LocalEndpoint})
 	a.joinPolicy = joinpolicy.New(s, joinpolicy.Deps{TPM: m.TPM})
 	a.membership = membership.New(s, membership.Deps{
 		Journal: m.Journal, Policy: a.joinPolicy.Policy, Etcd: k, Nodes: k, Join: k, Kubeadm: k,

@@ -150,6 +150,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 				Run: func(ctx context.Context) error { <-ctx.Done(); return nil }}, nil
 		},
 	}
+	m.LocalEndpoint = &s.localEndpoint
 	if w.shelf != nil {
 		m.Program = fakeProgram{s}
 	}

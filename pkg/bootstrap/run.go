@@ -55,6 +55,9 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 		return a.refuseToStart(ctx, settled.Buried)
 	}
 	if a.Journal.Done(StepLeft) {
+		if err := a.endpoint.Remove(ctx); err != nil {
+			return err
+		}
 		return a.membership.Leaver.StayOut(ctx)
 	}
 	superseded := slices.Contains(settled.State.VoidCAs(), a.Kubernetes.NodeCA())
@@ -171,6 +174,9 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	}
 	// A new spec revision may turn the firewall off.
 	if err := a.formation.Node.AwaitFirewall(ctx, a.catchUp); err != nil {
+		return err
+	}
+	if err := a.endpoint.Start(ctx, work, d.Mine || role == member.ControlPlane); err != nil {
 		return err
 	}
 	if !d.Mine && role != member.ControlPlane {

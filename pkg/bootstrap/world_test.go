@@ -141,6 +141,7 @@ type testServer struct {
 	pods                      map[string]string // static ones, by manifest
 	speaking                  speaking
 	link                      linkProcess
+	localEndpoint             fakeLocalEndpoint
 	strays                    []plan.Stray
 	balancers                 balancers
 }

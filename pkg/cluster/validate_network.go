@@ -33,6 +33,10 @@ func (e Endpoint) Addr() (netip.Addr, bool) {
 func (v *validator) endpoint() {
 	const at = "spec.kubernetes.endpoint"
 	e := v.Spec.Kubernetes.Endpoint
+	if e.Local {
+		v.localEndpoint()
+		return
+	}
 	if e.Address == "" {
 		if e.External {
 			v.missing(at+".address", "for example address: api.example.net:6443")
@@ -63,9 +67,7 @@ func (v *validator) endpoint() {
 		v.example(at, a)
 		return
 	}
-	if !e.Local {
-		v.announced(at, host, a)
-	}
+	v.announced(at, host, a)
 	if port != apiPort {
 		v.errorf(at, use(net.JoinHostPort(host, "6443"), ""), "invalid port %d: the API servers listen on %d, and Elastic IPs do not translate ports", port, apiPort)
 	}

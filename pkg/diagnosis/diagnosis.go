@@ -102,13 +102,14 @@ func Of(servers []member.Status, listed bool) []Cause {
 		}
 	}
 	d.link(servers, addresses)
-	d.checks(servers, "default-route", "forwarding", "connection-table")
+	d.checks(servers, "default-route", "forwarding", "connection-table", "endpoint-hosts")
 	if !d.down {
 		d.checks(servers, "pod-network", "controller-manager", "scheduler")
 	}
 	if len(d.causes) == 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Phase == member.Ready && !busy(s) }) {
 		d.checks(servers, "endpoint")
 	}
+	d.localEndpoint(servers, planes)
 	d.rest(servers)
 	d.quota(planes)
 	d.linkServices(servers, addresses)
@@ -121,7 +122,7 @@ func Explains(causes []Cause, server string) bool {
 }
 
 // leavesRest are kinds that are about one part of a server, so its other faults are named, too.
-var leavesRest = []Kind{Routers, LinkAddresses, Directory, Firewall, "speaker", "link-unit", "controller-manager", "scheduler", "pod-dns", "dns", "metadata"}
+var leavesRest = []Kind{Routers, LinkAddresses, Directory, Firewall, "speaker", "link-unit", "controller-manager", "scheduler", "pod-dns", "dns", "metadata", "endpoint-balancer"}
 
 // add records a cause whose code is its kind.
 func (d *diagnosis) add(k Kind, about []member.Status, text string) {

@@ -94,6 +94,13 @@ func TestOf(t *testing.T) {
 		{"a rejoin, reported as a value", func(s servers) { down(s); s[1].Reported.EtcdRejoining = true }, true, "[etcd-degraded]", "cp2 is rejoining"},
 		{"the directory's processes", func(s servers) { fails(s[1:3], "directory") }, false, "[directory]", "cp2, cp3: "},
 		{"only the endpoint", func(s servers) { s[0].Phase = member.Ready; fails(s[3:], "endpoint", "dns") }, true, "[endpoint]", ""},
+		{"no entries in /etc/hosts", func(s servers) { s[0].Phase = member.Ready; fails(s[3:], "endpoint", "endpoint-hosts") }, true, "[endpoint-hosts]", "w1: "},
+		{"no balancer", func(s servers) { fails(s[3:], "endpoint-balancer") }, true, "[endpoint-balancer]", "w1: "},
+		{"a backend that is off", func(s servers) { off(s[:1]); fails(s[3:], "endpoint-backends") }, true, "[silent]", "cp1"},
+		{"a backend that one worker cannot reach", func(s servers) {
+			s[0].Phase, s[1].Phase, s[2].Phase = member.Ready, member.Ready, member.Ready
+			fails(s[3:], "endpoint-backends")
+		}, true, "[endpoint-backends]", "w1: "},
 		{"stopped permanently", func(s servers) { s[3].Phase, s[3].Problem = member.Stopped, "why" }, true, "[stuck/stopped]", ": why"},
 		{"a clock", func(s servers) { s[3].Time = now.Add(-time.Hour) }, true, "[clock/clock-skew]", "w1 is 1h0m0s behind cp"},
 	} {

@@ -311,7 +311,7 @@ func TestLocalChecks(t *testing.T) { runRows(t, localRows()) }
 
 func TestEveryCheckHasRows(t *testing.T) {
 	passes, fails := map[string]bool{}, map[string]bool{}
-	for _, r := range slices.Concat(localRows(), isolatedRows(), linkRows()) {
+	for _, r := range slices.Concat(localRows(), isolatedRows(), linkRows(), localEndpointRows()) {
 		if r.result == "ok" {
 			passes[r.check] = true
 		} else if r.result != "skipped" {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/internal/localendpoint"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -35,6 +36,8 @@ type Server struct {
 	Metadata func(ctx context.Context) error
 	// APIServer asks this server's own whether it is ready.
 	APIServer func(ctx context.Context) error
+	// Balancer queries muster-balancer.service.
+	Balancer func(ctx context.Context) (localendpoint.Status, error)
 
 	// The rest is for the checks that the agent does not run.
 	Hardware     device.Hardware
@@ -97,6 +100,9 @@ var checks = []check{
 	{"firewall", never, Server.firewall},
 	{"host-firewall", never, Server.hostFirewall},
 	{"endpoint", outside, Server.endpoint},
+	{"endpoint-hosts", often, Server.endpointHosts},
+	{"endpoint-balancer", often, Server.endpointBalancer},
+	{checkBackends, often, Server.endpointBackends},
 	{"agent", never, Server.agent},
 	{"directory", often, Server.directory},
 	{"speaker", often, Server.speaker},

@@ -97,7 +97,7 @@ func (s Server) endpointRemedy() string {
 	address, _ := endpoint.Addr()
 	switch {
 	case endpoint.Local:
-		return "Check that /etc/hosts lists the endpoint's name, and that this server can reach port 6443 on a control plane."
+		return "Check that /etc/hosts lists the current control planes, and that port 6443 is reachable on them."
 	case slices.Contains(s.Cluster.Spec.Network.ElasticIPsVia(cluster.ViaLink), netip.PrefixFrom(address, address.BitLen())):
 		return "Run bootstrap status to see which control plane holds the address, and check that the switch allows the address on that server's port."
 	}

@@ -44,6 +44,13 @@ const (
 	// Agents are programs of the agent, by sha256 too: what is pinned and what runs.
 	Agents = Artifacts + "/agents"
 
+	// HostsPlan and BalancerPlan list the control planes behind the cluster-local endpoint.
+	// BalancerPlan exists only on workers.
+	HostsPlan    = State + "/hosts.json"
+	BalancerPlan = State + "/balancer.json"
+	BalancerSock = Run + "/balancer.sock"
+	Hosts        = "/etc/hosts"
+
 	// HostRequests and PackageRequests hold the agent's request to muster-host.service and
 	// muster-packages.service, and the reply.
 	HostRequests    = Run + "/host"
@@ -111,6 +118,8 @@ const (
 	UnitDrive          = "muster-drive.service"
 	UnitTPM            = "muster-tpm.service"
 	UnitHost           = "muster-host.service"
+	UnitHosts          = "muster-hosts.service"
+	UnitBalancer       = "muster-balancer.service"
 	UnitPackages       = "muster-packages.service"
 	UnitNotice         = "muster-notice.service"
 	UnitReboot         = "muster-reboot.service"

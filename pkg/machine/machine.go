@@ -92,5 +92,6 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 			fabric.GoStands = func(epoch uint64) error { return writeGoStands(layout.GoStands, self.Inst, epoch) }
 			return fabric, err
 		},
+		LocalEndpoint: localEndpoint{root: "/", units: units},
 	}, nil
 }

@@ -126,7 +126,7 @@ func readInitTraces(ctx context.Context, root string, c cluster.Cluster, t *boot
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("reading the cluster CA: %w", err)
 	}
-	t.OtherCA = otherCA(ctx, t.Endpoint, ca)
+	t.OtherCA = !c.Spec.Kubernetes.Endpoint.Local && otherCA(ctx, t.Endpoint, ca)
 	return nil
 }
 

@@ -36,7 +36,7 @@ type Files map[string][]byte
 // copied are named one by one: a file that is added later stays out until somebody has read it.
 var copied = []string{
 	layout.Journal, layout.Device, layout.Members, layout.Marks, layout.Upgrade, layout.KubernetesUpgrade, layout.Turn, layout.Revoked, layout.Buried,
-	layout.DirectoryPlan, layout.AnnouncePlan, layout.LinkPlan, layout.NetworkState, layout.FirewallState, "/etc/os-release", "/proc/version", "/proc/meminfo",
+	layout.DirectoryPlan, layout.AnnouncePlan, layout.LinkPlan, layout.NetworkState, layout.FirewallState, layout.HostsPlan, "/etc/os-release", "/proc/version", "/proc/meminfo",
 }
 
 var commands = map[string]string{

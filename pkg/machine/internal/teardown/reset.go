@@ -19,6 +19,7 @@ import (
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine/internal/hostfirewall"
+	"github.com/mustermetal/muster/pkg/machine/internal/hostsfile"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/revocation"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -56,14 +57,15 @@ type Remains struct {
 	nonEmpty         []string // directories to empty: they may be mount points
 	files            []string // files and directories to remove
 	hasElectionState bool
+	hasHostsEntries  bool
 	hostRules        []hostfirewall.Command // remove muster's rules from ufw and firewalld
 }
 
 // The units in the order in which a reset stops them. The kubelet keeps running until kubeadm
 // stops it, because kubeadm needs the local API server.
 var (
-	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitHost, layout.UnitPackages, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore}
-	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitLink, layout.UnitDirectory, layout.UnitRoutes}
+	resetFirst = []string{layout.UnitUpgrade, layout.UnitAgent, layout.UnitHost, layout.UnitPackages, layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmUpgrade, layout.UnitRestore, layout.UnitKubeadmRestore, layout.UnitHosts}
+	resetLast  = []string{layout.UnitKubelet, layout.UnitAnnounce, layout.UnitLink, layout.UnitDirectory, layout.UnitRoutes, layout.UnitBalancer}
 )
 
 // The directories that a reset empties, and the paths that it removes. The election state is
@@ -74,7 +76,7 @@ var (
 		layout.Journal, layout.Buried, layout.PKI, layout.Directory, layout.Device, layout.Upgrade, layout.Spec, layout.Versions, layout.KubernetesUpgrade,
 		layout.Turn, layout.SnapshotWork, layout.Members, layout.Allowlist, layout.RestoreVote, layout.RestoreWork,
 		layout.GoStands, layout.DirectoryPlan, layout.AnnouncePlan, layout.LinkPlan, layout.ServicesWork, layout.InitConfig, layout.JoinConfig, layout.DiscoveryFile,
-		layout.HostRequests, layout.PackageRequests,
+		layout.HostRequests, layout.PackageRequests, layout.HostsPlan, layout.BalancerPlan,
 	}
 )
 
@@ -125,6 +127,7 @@ func (r Reset) findNode(ctx context.Context) (Remains, error) {
 	}
 	out.files = append(out.files, host.RegistryFiles(r.Root)...)
 	out.hasElectionState = r.exists(layout.Elect)
+	out.hasHostsEntries = hostsfile.HasEntries(r.Root)
 	out.hostRules, err = hostfirewall.Removal(ctx, r.Root, r.Units)
 	return out, err
 }
@@ -186,6 +189,9 @@ func (r Remains) diskLines() []string {
 	}
 	for _, path := range r.files {
 		out = append(out, "remove "+path)
+	}
+	if r.hasHostsEntries {
+		out = append(out, "remove the local endpoint from "+layout.Hosts)
 	}
 	if r.hasElectionState {
 		out = append(out, "remove "+layout.Elect+" (this server's election state and instance ID)")
@@ -258,7 +264,7 @@ func ClearDisk(ctx context.Context, r Reset) error {
 			return fmt.Errorf("removing files from a previous installation: %w", err)
 		}
 	}
-	if err := host.RemoveRegistryFiles(r.Root); err != nil {
+	if err := errors.Join(host.RemoveRegistryFiles(r.Root), hostsfile.Sync(r.Root)); err != nil {
 		return err
 	}
 	if err := durable.Flush(r.path(layout.State)); err != nil {

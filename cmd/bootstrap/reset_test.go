@@ -164,9 +164,9 @@ Dry run: nothing was changed. Add --yes to proceed.
 		t.Fatal(err)
 	}
 	order := []string{
-		"stop muster-upgrade.service", "stop muster.service", "stop muster-host.service", "stop muster-packages.service", "stop kubeadm-init.service", "stop kubeadm-join.service", "stop kubeadm-upgrade.service", "stop muster-restore.service", "stop kubeadm-restore.service", "start kubeadm-reset.service",
+		"stop muster-upgrade.service", "stop muster.service", "stop muster-host.service", "stop muster-packages.service", "stop kubeadm-init.service", "stop kubeadm-join.service", "stop kubeadm-upgrade.service", "stop muster-restore.service", "stop kubeadm-restore.service", "stop muster-hosts.service", "start kubeadm-reset.service",
 		"clear the network", // kubeadm asks at the Elastic IP, which may be on this lo only
-		"stop kubelet.service", "stop muster-announce.service", "stop muster-link.service", "stop muster-directory.service", "stop muster-routes.service",
+		"stop kubelet.service", "stop muster-announce.service", "stop muster-link.service", "stop muster-directory.service", "stop muster-routes.service", "stop muster-balancer.service",
 	}
 	if diff := cmp.Diff(order, units.orders); diff != "" {
 		t.Errorf("orders (-want +got):\n%s", diff)

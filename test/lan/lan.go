@@ -83,6 +83,12 @@ func New() (l *LAN, err error) {
 	)
 }
 
+// Here returns the host on which the calling process runs, for a process that Start has started.
+func Here() (*Host, error) {
+	ns, err := os.Open("/proc/self/ns/net")
+	return &Host{Name: "here", ns: ns}, err
+}
+
 // Close deletes the namespaces. The caller stops the processes that it has started in them.
 func (l *LAN) Close() {
 	for _, h := range l.hosts {

@@ -3,16 +3,17 @@ package lan
 import (
 	"bufio"
 	"context"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/mdlayher/arp"
 	"github.com/mdlayher/ndp"
+	"golang.org/x/net/ipv6"
 )
 
 // ProbePeriod is the interval between the probes of WatchMACs.
@@ -201,10 +202,16 @@ func newNDP(iface *net.Interface, self, addr netip.Addr) (resolver, error) {
 	if err != nil {
 		return resolver{}, err
 	}
-	iface.Name = strconv.Itoa(iface.Index) // the zone of each packet: a name would be resolved in another namespace
+	iface.Name = "" // it would be the zone of each packet, and be resolved in another namespace
 	c, _, err := ndp.Listen(iface, ndp.Addr(self.String()))
 	if err != nil {
 		return resolver{}, err
+	}
+	var filter ipv6.ICMPFilter
+	filter.SetAll(true)
+	filter.Accept(ipv6.ICMPTypeNeighborAdvertisement)
+	if err := c.SetICMPFilter(&filter); err != nil {
+		return resolver{}, errors.Join(err, c.Close())
 	}
 	solicitation := &ndp.NeighborSolicitation{TargetAddress: addr, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Source, Addr: iface.HardwareAddr}}}
 	return resolver{ask: func() error { return c.WriteTo(solicitation, nil, group) }, close: c.Close, read: func() (net.HardwareAddr, error) {

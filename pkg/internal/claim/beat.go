@@ -116,7 +116,7 @@ func ParseBeat(data []byte) (Beat, error) {
 	}
 	b := Beat{Server: Server{ID(ids), ID(ids[16:]), MAC(ids[32:]), string(rest[:size])}, Urgent: data[FlagsOffset]&FlagUrgent != 0}
 	if err := name.CheckNode(b.Node); err != nil {
-		return Beat{}, fmt.Errorf("invalid sender in beat: %w", err)
+		return Beat{}, fmt.Errorf("the sender of a beat %w", err)
 	}
 	if b.MAC == (MAC{}) || b.MAC[0]&1 != 0 {
 		return Beat{}, fmt.Errorf("MAC address %s in beat, expected a unicast address", b.MAC)

@@ -123,13 +123,20 @@ func (m *Machine) queue(now time.Time) (queue []waiting) {
 func (m *Machine) pace(now time.Time) {
 	m.sent = slices.DeleteFunc(m.sent, func(t time.Time) bool { return now.Sub(t) >= time.Second })
 	probing := map[ID]bool{} // silent holders with an unanswered probe
+	reserved := 0            // for the probes and the announcement of Elastic IPs that are being taken
 	for _, a := range m.list {
 		if a.silent() && a.attempt.probed {
 			probing[a.holder.Instance] = true
 		}
+		if t := a.attempt; a.Elastic && t != nil && t.blocked.IsZero() {
+			reserved += t.probes + 1
+		}
 	}
 	for _, w := range m.queue(now) {
 		a, limit := w.a, perSecond[w.priority]
+		if !a.Elastic {
+			limit = max(1, min(limit, perSecond[forElasticIP]-reserved))
+		}
 		if a.Addr.Is6() {
 			limit *= ipv6Factor
 		}

@@ -40,3 +40,9 @@ func (m *Machine) View(addr netip.Addr, now time.Time) member.LinkAddress {
 	}
 	return v
 }
+
+// Holds reports whether this server holds an address.
+func (m *Machine) Holds(addr netip.Addr) bool {
+	a := m.byAddr[addr]
+	return a != nil && a.hold != nil
+}

@@ -32,7 +32,7 @@ const (
 // etcd has no leader each of the two checks blocks for up to 2 s.
 const withoutEtcd = "?exclude=etcd&exclude=etcd-readiness"
 
-// aloneSuffix is plan.Alone, which is on the same layer. The tests of package announce compare them.
+// aloneSuffix is plan.Alone, which is on the same layer. TestAloneSuffix compares them.
 const aloneSuffix = withoutEtcd + "#alone"
 
 // Prober looks at one API server. It is used by one goroutine at a time.

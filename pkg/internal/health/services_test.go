@@ -94,7 +94,7 @@ func TestFlapping(t *testing.T) {
 	s.Set("", "", nil, now)
 	now = now.Add(calm)
 	if second(http.StatusOK); len(past) > 0 {
-		t.Errorf("remembered for ever: %v", past)
+		t.Errorf("remembered forever: %v", past)
 	}
 }
 

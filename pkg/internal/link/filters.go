@@ -42,31 +42,34 @@ func beatFilter(six bool, cluster claim.ID, urgent bool) []bpf.Instruction {
 	), accept)
 }
 
-// neighbourFilter accepts the ARP or neighbour discovery packets that concern addrs. It compares only
-// the last four bytes of an address.
-func neighbourFilter(key segmentKey, addrs []netip.Addr) []bpf.Instruction {
+// neighbourFilter accepts the ARP or neighbour discovery packets in which a host uses one of addrs, or
+// asks for one of held. It compares only the last four bytes of an address.
+func neighbourFilter(key segmentKey, addrs, held []netip.Addr) []bpf.Instruction {
 	// The socket of an interface also sees the packets of its VLANs.
-	program := slices.Concat(
+	own := slices.Concat(
 		require(bpf.LoadExtension{Num: bpf.ExtInterfaceIndex}, bpf.JumpEqual, uint32(key.index)),
 		require(bpf.LoadExtension{Num: bpf.ExtType}, bpf.JumpLessThan, unix.PACKET_OTHERHOST),
 	)
-	fields := []uint32{ethernetSize + 14, ethernetSize + 24} // ARP's sender and target
-	if key.six {
-		const icmp, solicitation, advertisement = ethernetSize + ipv6Size, 135, 136
-		fields = []uint32{icmp + 20}
-		program = slices.Concat(program,
-			require(bpf.LoadAbsolute{Off: ethernetSize + 6, Size: 1}, bpf.JumpEqual, unix.IPPROTO_ICMPV6),
-			require(bpf.LoadAbsolute{Off: icmp, Size: 1}, bpf.JumpGreaterOrEqual, solicitation),
-			require(bpf.LoadAbsolute{Off: icmp, Size: 1}, bpf.JumpLessOrEqual, advertisement),
-		)
+	if !key.six {
+		const sender, target = ethernetSize + 14, ethernetSize + 24
+		return append(slices.Concat(own, acceptAny(sender, addrs), acceptAny(target, held)), drop)
 	}
-	for _, field := range fields {
-		program = append(program, bpf.LoadAbsolute{Off: field, Size: 4})
-		for _, r := range ranges(addrs) {
-			program = append(program, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r[0], SkipTrue: 2}, bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: r[1], SkipTrue: 1}, accept)
-		}
+	const icmp, solicitation, advertisement = ethernetSize + ipv6Size, 135, 136
+	kind := bpf.LoadAbsolute{Off: icmp, Size: 1}
+	return append(slices.Concat(own,
+		require(bpf.LoadAbsolute{Off: ethernetSize + 6, Size: 1}, bpf.JumpEqual, unix.IPPROTO_ICMPV6),
+		require(kind, bpf.JumpGreaterOrEqual, solicitation), require(kind, bpf.JumpLessOrEqual, advertisement), acceptAny(icmp+20, held),
+		require(kind, bpf.JumpEqual, advertisement), acceptAny(icmp+20, addrs),
+	), drop)
+}
+
+// acceptAny accepts a packet if the four bytes at offset are the end of one of addrs.
+func acceptAny(offset uint32, addrs []netip.Addr) []bpf.Instruction {
+	program := []bpf.Instruction{bpf.LoadAbsolute{Off: offset, Size: 4}}
+	for _, r := range ranges(addrs) {
+		program = append(program, bpf.JumpIf{Cond: bpf.JumpLessThan, Val: r[0], SkipTrue: 2}, bpf.JumpIf{Cond: bpf.JumpGreaterThan, Val: r[1], SkipTrue: 1}, accept)
 	}
-	return append(program, drop)
+	return program
 }
 
 // ranges covers the last four bytes of addrs with at most maxRanges ranges, bridging small gaps first.

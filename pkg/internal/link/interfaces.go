@@ -180,7 +180,7 @@ func hostNet(addr netip.Addr) *net.IPNet {
 
 // renewAddress adds an Elastic IP or restarts its lifetime. The address is deprecated, so that the
 // kernel does not use it as the source of outgoing connections.
-func renewAddress(index int, addr netip.Addr, permanent bool) error {
+func renewAddress(h *netlink.Handle, index int, addr netip.Addr, permanent bool) error {
 	a := &netlink.Addr{IPNet: hostNet(addr), ValidLft: int(claim.Lifetime / time.Second)}
 	if permanent {
 		a.ValidLft = math.MaxUint32
@@ -188,7 +188,7 @@ func renewAddress(index int, addr netip.Addr, permanent bool) error {
 	if addr.Is6() {
 		a.Flags = unix.IFA_F_NODAD | unix.IFA_F_NOPREFIXROUTE
 	}
-	return netlink.AddrReplace(linkAt(index), a)
+	return h.AddrReplace(linkAt(index), a)
 }
 
 // removeAddress removes an Elastic IP and closes its connections. Only while the address exists do the
@@ -203,8 +203,10 @@ func removeAddress(index int, addr netip.Addr) error {
 	return errors.Join(err, closing)
 }
 
-// forgetNeighbour deletes this server's cache entry for an address that it has taken. The entry names
+// forgetNeighbours deletes this server's cache entries for addresses that it has taken. An entry names
 // the former holder, and would be used again after the next move.
-func forgetNeighbour(index int, addr netip.Addr) {
-	_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: index, IP: addr.AsSlice()}) // usually there is none
+func forgetNeighbours(index int, addrs []netip.Addr) {
+	for _, addr := range addrs {
+		_ = netlink.NeighDel(&netlink.Neigh{LinkIndex: index, IP: addr.AsSlice()}) // usually there is none
+	}
 }

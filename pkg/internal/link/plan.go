@@ -67,13 +67,15 @@ func parsePlan(b []byte) (plan.Link, error) {
 }
 
 func checkPlan(p plan.Link) error {
-	errs := []error{name.CheckInstance(p.Instance), name.CheckNode(p.Node)}
+	errs := []error{name.CheckInstance(p.Instance)}
 	need := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
 	need(p.Version == plan.LinkVersion, "version %d, expected %d", p.Version, plan.LinkVersion)
+	err := name.CheckNode(p.Node)
+	need(err == nil, "node %q %v", p.Node, err)
 	id, err := hex.DecodeString(p.Cluster)
 	need(err == nil && len(id) == 16, "cluster %q, expected 32 hex digits", p.Cluster)
 	need(p.Port != 0, "port is 0, expected the UDP port for beats")

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mdlayher/ndp"
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/mustermetal/muster/pkg/internal/claim"
@@ -36,9 +37,11 @@ type segment struct {
 
 	// Routine beats do not wake the process, so its idle CPU use does not grow with the holders.
 	routine, urgent *socket
-	neighbours      *socket // ARP or neighbour discovery
+	neighbours      *socket         // ARP or neighbour discovery
+	netlink         *netlink.Handle // stays open, because renewals are frequent
 	addrs           []netip.Addr
-	groups          map[netip.Addr]*socket // by solicited-node group
+	groups          map[netip.Addr]*socket    // by solicited-node group
+	renewing        chan map[netip.Addr]error // the result of the latest background renewal
 	warned          map[string]time.Time
 }
 
@@ -49,18 +52,21 @@ func openSegment(key segmentKey, self claim.Server, port uint16, wake func(), lo
 		s.urgent, err = s.openBeats(self.Cluster, wake)
 	}
 	if err != nil {
-		s.routine.close()
+		s.closeSockets()
 		return nil, fmt.Errorf("listening on UDP port %d: %w", port, err)
 	}
 	// A packet socket also receives unicast solicitations for Service addresses, which the kernel does
 	// not deliver to an ICMPv6 socket because the addresses are not local.
 	s.neighbours, err = openSocket(unix.AF_PACKET, unix.SOCK_RAW, 0, wake, func(fd int) error {
-		return errors.Join(kernel.Filter(fd, neighbourFilter(key, nil)), unix.Bind(fd, s.linkAddress()))
+		return errors.Join(kernel.Filter(fd, neighbourFilter(key, nil, nil)), unix.Bind(fd, s.linkAddress()))
 	})
 	if err != nil {
-		s.routine.close()
-		s.urgent.close()
+		s.closeSockets()
 		return nil, fmt.Errorf("opening a packet socket: %w", err)
+	}
+	if s.netlink, err = netlink.NewHandle(unix.NETLINK_ROUTE); err != nil {
+		s.closeSockets()
+		return nil, fmt.Errorf("opening a netlink socket: %w", err)
 	}
 	return s, nil
 }
@@ -101,6 +107,11 @@ func (s *segment) openBeats(cluster claim.ID, wake func()) (*socket, error) {
 func (s *segment) close() {
 	s.setWants(nil, time.Now())
 	s.apply(s.machine.Tick(time.Now()))
+	s.netlink.Close()
+	s.closeSockets()
+}
+
+func (s *segment) closeSockets() {
 	s.routine.close()
 	s.urgent.close()
 	s.neighbours.close()
@@ -115,10 +126,15 @@ func (s *segment) setWants(wants []claim.Want, now time.Time) {
 	for _, w := range wants {
 		s.addrs = append(s.addrs, w.Addr)
 	}
-	s.warn("cannot update the packet filter", kernel.Filter(s.neighbours.fd, neighbourFilter(s.segmentKey, s.addrs)))
+	s.updateFilter()
 	if s.six {
 		s.joinGroups()
 	}
+}
+
+func (s *segment) updateFilter() {
+	held := slices.DeleteFunc(slices.Clone(s.addrs), func(a netip.Addr) bool { return !s.machine.Holds(a) })
+	s.warn("cannot update the packet filter", kernel.Filter(s.neighbours.fd, neighbourFilter(s.segmentKey, s.addrs, held)))
 }
 
 // joinGroups joins the solicited-node groups of all addresses, so that switches with MLD snooping
@@ -173,14 +189,10 @@ func (s *segment) receive(localMACs map[[6]byte]bool) {
 
 // apply carries out a state machine's output. It returns the addresses that could not be added.
 func (s *segment) apply(out claim.Output) (failed map[netip.Addr]error) {
-	for _, addr := range out.Renew {
-		if err := renewAddress(s.index, addr, s.permanent); err != nil {
-			if failed == nil {
-				failed = map[netip.Addr]error{}
-			}
-			failed[addr] = err
-		}
+	if out.Changed {
+		s.updateFilter()
 	}
+	failed = s.renew(out)
 	to := unix.Sockaddr(&unix.SockaddrInet4{Port: int(s.port), Addr: [4]byte{255, 255, 255, 255}})
 	if s.six {
 		to = &unix.SockaddrInet6{Port: int(s.port), Addr: netip.IPv6LinkLocalAllNodes().As16(), ZoneId: uint32(s.index)}
@@ -198,9 +210,46 @@ func (s *segment) apply(out claim.Output) (failed map[netip.Addr]error) {
 	for _, addr := range out.Remove {
 		s.warn("cannot remove an address or close its connections", removeAddress(s.index, addr))
 	}
-	for _, addr := range out.Taken {
-		forgetNeighbour(s.index, addr)
+	if index := s.index; len(out.Taken) > 0 {
+		go forgetNeighbours(index, out.Taken) // it also needs the RTNL lock
 	}
+	return failed
+}
+
+// renew adds or renews the Elastic IPs. A mere renewal runs in the background: it waits for the kernel's
+// RTNL lock, which drivers and the removal of pods can hold for long, and must not delay the beats.
+func (s *segment) renew(out claim.Output) map[netip.Addr]error {
+	index, permanent := s.index, s.permanent
+	run := func() map[netip.Addr]error {
+		failed := map[netip.Addr]error{}
+		for _, addr := range out.Renew {
+			if err := renewAddress(s.netlink, index, addr, permanent); err != nil {
+				failed[addr] = err
+			}
+		}
+		return failed
+	}
+	if len(out.Remove) > 0 || slices.ContainsFunc(out.Taken, func(a netip.Addr) bool { return slices.Contains(out.Renew, a) }) {
+		if s.renewing != nil {
+			<-s.renewing
+			s.renewing = nil
+		}
+		return run()
+	}
+	if len(out.Renew) == 0 {
+		return nil
+	}
+	var failed map[netip.Addr]error
+	if s.renewing != nil {
+		select {
+		case failed = <-s.renewing:
+		default:
+			return nil
+		}
+	}
+	result := make(chan map[netip.Addr]error, 1)
+	s.renewing = result
+	go func() { result <- run() }()
 	return failed
 }
 

@@ -39,6 +39,25 @@ func OfLink(servers []member.Status) []Cause {
 	return d.causes
 }
 
+// LinkWarnings reports the addresses of Services that no server holds. That does not make the cluster
+// unhealthy, because a Service with policy Local can be scaled to zero on purpose.
+func LinkWarnings(servers []member.Status) []Cause {
+	d := &diagnosis{explained: map[string]bool{}}
+	remedy := "With externalTrafficPolicy: Local, only a server with a ready pod of the Service can hold its address: check kubectl get pods -A -o wide, and bootstrap net status on the pod's server."
+	if excluded := where(servers, isExcluded); len(excluded) > 0 {
+		remedy += fmt.Sprintf(" Pods on %s do not count, because those servers are excluded from load balancers.", names(excluded))
+	}
+	// Servers omit the address of a Service while they hear a holder, whose agent may be stopped.
+	eligible := linkServers(servers)
+	d.each(codeLinkServiceUnheld, linkAddresses(servers), remedy, func(a linkAddress) finding {
+		if a.service == "" || len(a.views) < eligible || !d.unheld(a, podStarts) {
+			return finding{}
+		}
+		return finding{text: fmt.Sprintf("No server holds %s, so the Service is unreachable %s: %s.", a, firstSeen(a.views[0].Since), reasons(a.views))}
+	})
+	return d.causes
+}
+
 // SuspectsLink reports whether a server's own status is a reason to query the other servers.
 func SuspectsLink(own member.Status) bool {
 	l := own.Network.Link
@@ -47,7 +66,8 @@ func SuspectsLink(own member.Status) bool {
 	}
 	return l.Problem != "" || slices.ContainsFunc(l.Interfaces, func(i member.LinkInterface) bool { return !i.Carrier }) ||
 		slices.ContainsFunc(l.Addresses, func(a member.LinkAddress) bool {
-			return a.State != member.LinkHeld && a.Holder == "" || a.Conflict != "" || a.RecentMoves >= flappingMoves/2
+			idle := a.Service != "" && a.State == member.LinkUnfit
+			return a.State != member.LinkHeld && a.Holder == "" && !idle || a.Conflict != "" || a.RecentMoves >= flappingMoves/2
 		})
 }
 
@@ -122,24 +142,11 @@ func (d *diagnosis) linkServices(servers []member.Status, addresses []linkAddres
 	if d.down {
 		return
 	}
-	excluded := where(servers, func(s member.Status) bool { return s.Network.Services != nil && s.Network.Services.Excluded != "" })
+	excluded := where(servers, isExcluded)
 	if nobodyEligible(servers, excluded) {
 		d.addCoded(LinkAddresses, codeLinkAllExcluded, nil, fmt.Sprintf("No server can hold the addresses of Services, because every responding server is excluded from load balancers (%s: %s). "+
 			"kubeadm excludes control planes by default. Add a worker, or run kubectl label node %s %s-", names(excluded), quoted(excluded[0].Network.Services.Excluded), excluded[0].Name, excludeLabel))
 	}
-	remedy := "With externalTrafficPolicy: Local, only a server with a ready pod of the Service can hold its address: check kubectl get pods -A -o wide, and bootstrap net status on the pod's server."
-	if len(excluded) > 0 {
-		remedy += fmt.Sprintf(" Pods on %s do not count, because those servers are excluded from load balancers.", names(excluded))
-	}
-	// Servers omit the address of a Service while they hear a holder, whose agent may be stopped.
-	eligible := linkServers(servers)
-	d.each(codeLinkServiceUnheld, addresses, remedy, func(a linkAddress) finding {
-		if a.service == "" || len(a.views) < eligible || !d.unheld(a, podStarts) {
-			return finding{}
-		}
-		// No server is named: a Service without pods is not a fault of every node.
-		return finding{text: fmt.Sprintf("No server holds %s, so the Service is unreachable %s: %s.", a, firstSeen(a.views[0].Since), reasons(a.views))}
-	})
 	d.each(codeLinkFlapping, addresses, "Each move breaks open connections. See journalctl -u muster-link on these servers, and look for packet loss, overload or a failing health check.", flapping)
 }
 
@@ -226,9 +233,13 @@ func nobodyEligible(servers, excluded []member.Status) bool {
 		if !answers(s) {
 			return s.AgentStopped // its unit keeps running
 		}
-		return s.Network.Services == nil || s.Network.Services.Excluded == ""
+		return !isExcluded(s)
 	}
 	return len(excluded) > 0 && excluded[0].Network.Services.InUse > 0 && !slices.ContainsFunc(servers, undecided) && slices.ContainsFunc(servers, usesLink)
+}
+
+func isExcluded(s member.Status) bool {
+	return s.Network.Services != nil && s.Network.Services.Excluded != ""
 }
 
 func usesLink(s member.Status) bool { return s.Network.Link != nil }

@@ -82,6 +82,11 @@ func TestLink(t *testing.T) {
 			}
 		}, "api-server", ""},
 		{"foreign host came first", func(l lan) { l.sees(member.LinkBlocked, long, 0, 1, 2); l.vip(0).MAC = foreignMAC }, "link-conflict", foreignMAC + " is answering for 10.0.0.50"},
+		{"only the best bidder probes the foreign host", func(l lan) {
+			l.sees(member.LinkStandby, long, 0, 1)
+			l.sees(member.LinkBlocked, long, 2)
+			l.vip(2).MAC = foreignMAC
+		}, "link-conflict", foreignMAC + " is answering for 10.0.0.50"},
 		{"foreign host came later", func(l lan) { l.vip(0).Conflict = foreignMAC }, "link-conflict", foreignMAC + " is using 10.0.0.50, which cp1 holds"},
 		{"conflict with a member is over", func(l lan) { l.vip(0).Conflict = l.mac(1) }, "", ""},
 		{"member answers without holding", func(l lan) { l.sees(member.LinkBlocked, long, 0, 1, 2); l.vip(0).MAC = l.mac(3) }, "link-conflict", "w1 (MAC address 02:00:00:00:00:03)"},
@@ -94,9 +99,6 @@ func TestLink(t *testing.T) {
 			l[4].Network.Link.Interfaces[0].Carrier, l[4].Phase, l[4].Since = false, member.Joining, linkNow
 		}, "", ""},
 		{"unit is down", func(l lan) { l[1].Health.Failed = []member.Check{{Name: "link-unit"}} }, "link-unit", "cp2: "},
-		{"pod is starting", func(l lan) { l[3:].service(1, member.LinkUnfit, 30*time.Second, "no ready pod") }, "", ""},
-		{"no ready pod", func(l lan) { l[3:].service(1, member.LinkUnfit, long, "no ready pod") }, "link-service-unheld", "w1, w2: no ready pod. With externalTrafficPolicy: Local"},
-		{"another server hears a holder", func(l lan) { l[3:4].service(1, member.LinkUnfit, long, "no ready pod") }, "", ""},
 		{"workers are off", func(l lan) { off(&l[3]); off(&l[4]) }, "silent link-all-excluded", "kubectl label node cp1 " + excludeLabel + "-"},
 		{"all excluded without Services", func(l lan) { off(&l[3]); off(&l[4]); l[0].Network.Services.InUse = 0 }, "silent", ""},
 		{"all excluded with BGP only", func(l lan) {
@@ -127,6 +129,29 @@ func TestLink(t *testing.T) {
 	}
 }
 
+// A Service with policy Local can be scaled to zero on purpose.
+func TestServiceWithoutPodsIsOnlyAWarning(t *testing.T) {
+	for _, row := range []struct {
+		name    string
+		servers int
+		age     time.Duration
+		warning string
+	}{
+		{"pod is starting", 2, 30 * time.Second, ""},
+		{"no ready pod", 2, time.Hour, "w1, w2: no ready pod. With externalTrafficPolicy: Local"},
+		{"another server hears a holder", 1, time.Hour, ""},
+	} {
+		l := newLAN(2)
+		l[3:3+row.servers].service(1, member.LinkUnfit, row.age, "no ready pod")
+		if causes, suspects := append(Of(l, true), OfLink(l)...), slices.ContainsFunc(l, SuspectsLink); len(causes) > 0 || suspects {
+			t.Errorf("%s: got %v, and SuspectsLink is %t", row.name, causes, suspects)
+		}
+		if got := LinkWarnings(l); (len(got) > 0) != (row.warning != "") || len(got) > 0 && !strings.Contains(got[0].Text, row.warning) {
+			t.Errorf("%s: got %v, want %q", row.name, got, row.warning)
+		}
+	}
+}
+
 func TestLinkCauseIsShortInLargeCluster(t *testing.T) {
 	l := newLAN(997)
 	for n := range 200 {
@@ -135,7 +160,7 @@ func TestLinkCauseIsShortInLargeCluster(t *testing.T) {
 	for i, s := range l[3:] {
 		s.Network.Link.Addresses[0].Detail = fmt.Sprint(i, strings.Repeat("x", 5000))
 	}
-	causes := OfLink(l)
+	causes := LinkWarnings(l)
 	if len(causes) != 1 || len(causes[0].Text) > 1500 || !strings.Contains(causes[0].Text, "199 more addresses") {
 		t.Errorf("got %.2000v", causes)
 	}

@@ -34,9 +34,13 @@ func (s Server) linkAddresses(ctx context.Context) member.Check {
 	if !s.Cluster.Spec.Network.UsesLink() {
 		return noLink
 	}
+	const remedy = "Run bootstrap net status for this server's view of each address."
 	return s.told(ctx, func(_ member.Status, t Told) member.Check {
 		if causes := diagnosis.OfLink(t.Servers); len(causes) > 0 {
-			return coded(causes[0].Code, fail("Run bootstrap net status for this server's view of each address.", "%s", causes[0].Text))
+			return coded(causes[0].Code, fail(remedy, "%s", causes[0].Text))
+		}
+		if warnings := diagnosis.LinkWarnings(t.Servers); len(warnings) > 0 {
+			return coded(warnings[0].Code, warn(remedy, "%s", warnings[0].Text))
 		}
 		all := diagnosis.Holdings(t.Servers)
 		if len(all) == 0 {

@@ -35,6 +35,11 @@ func linkRows() []row {
 			}
 		})
 	}
+	noPods := reports(func(_, w1 *member.Status, _ *Told) {
+		w1.Phase, w1.Network.Link = member.Ready, &member.LinkStatus{Addresses: []member.LinkAddress{
+			{Address: netip.MustParseAddr("10.9.0.193"), Service: "shop/web", State: member.LinkUnfit, Detail: "no ready pod", Since: w1.Time.Add(-time.Hour)},
+		}}
+	})
 	vip, planned, ipvs := elasticIP("10.9.0.50/32", cluster.ViaLink), file(layout.LinkPlan, "{}"), file("/sys/class/net/kube-ipvs0/mtu", "1500")
 	lan := pool("10.9.0.192/28", cluster.ViaLink)
 	return []row{
@@ -46,6 +51,7 @@ func linkRows() []row {
 		{"link-addresses", "skipped", "no server reports", given(vip)},
 		{"link-addresses", "ok", "1 of 1", given(vip, sees(member.LinkHeld, member.LinkUnfit))},
 		{"link-addresses", "fail link-broadcasts", "not reaching w1", given(vip, sees(member.LinkHeld, member.LinkStandby))},
+		{"link-addresses", "warn link-service-unheld", "w1: no ready pod", given(lan, noPods)},
 		{"bgp-subnet", "skipped", "no addresses with via: bgp", given(subnets, vip, lan)},
 		{"bgp-subnet", "ok", "outside", given(subnets, elasticIP("198.51.100.9/32", ""), lan)},
 		{"bgp-subnet", "warn bgp-subnet", "subnet 10.9.0.0/24 Every healthy control plane answers ARP", given(subnets, elasticIP("10.9.0.50/32", ""))},

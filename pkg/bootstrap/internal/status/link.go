@@ -58,7 +58,9 @@ func (h *linkHistory) complete(n member.NetworkStatus, now time.Time) member.Net
 
 func (h *addressHistory) observe(a *member.LinkAddress, now time.Time) {
 	moves := a.Moves - h.moves // negative after the unit has restarted
-	if a.State == member.LinkHeld && a.Cause != member.MoveSilent && a.Cause != member.MoveUnhealthy {
+	// The address of a Service with policy Local follows its pods in every rollout.
+	failure := a.Cause == member.MoveSilent || a.Cause == member.MoveUnhealthy && a.Service == ""
+	if a.State == member.LinkHeld && !failure {
 		moves-- // the last one was planned
 	}
 	for range min(moves, 100) {

@@ -8,6 +8,22 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
+// Each rollout of a Service with policy Local can move its address to the server of the new pod.
+func TestFollowingAPodIsNoFailover(t *testing.T) {
+	for cause, want := range map[member.MoveCause]int{member.MoveUnhealthy: 0, member.MoveSilent: 4} {
+		var h linkHistory
+		var got int
+		for moves := range 5 {
+			a := member.LinkAddress{Address: netip.MustParseAddr("10.0.0.200"), Service: "shop/web", State: member.LinkHeld, Cause: cause, Moves: moves}
+			n := h.complete(member.NetworkStatus{Link: &member.LinkStatus{Addresses: []member.LinkAddress{a}}}, time.Date(2027, 1, 3, 2, moves, 0, 0, time.UTC))
+			got = n.Link.Addresses[0].RecentMoves
+		}
+		if got != want {
+			t.Errorf("cause %s: got %d recent moves, want %d", cause, got, want)
+		}
+	}
+}
+
 func TestLinkHistory(t *testing.T) {
 	var h linkHistory
 	start := time.Date(2027, 1, 3, 2, 0, 0, 0, time.UTC)

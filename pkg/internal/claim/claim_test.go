@@ -209,6 +209,22 @@ func TestReturningServerGivesWay(t *testing.T) {
 	}
 }
 
+// Clients on the loser's side have learnt its MAC address, whichever holder's beat crosses first.
+func TestHealedPartitionCorrectsClients(t *testing.T) {
+	for seed := range uint64(20) {
+		w, first := heldByFirst(t, seed, 2, 4)
+		first.side = 1
+		w.run(10*time.Second + time.Duration(seed)*25*ms)
+		first.side = 0
+		w.run(2 * time.Second)
+		for _, a := range w.wants {
+			if h := w.holder(a.Addr); w.cache[a.Addr] != h {
+				t.Errorf("seed %d: %s is on %s, but clients use %s", seed, a.Addr, h.Node, w.cache[a.Addr].Node)
+			}
+		}
+	}
+}
+
 func TestFilteredBeats(t *testing.T) {
 	w, first := heldByFirst(t, 1, 3, 3)
 	w.dropBeats = true

@@ -42,7 +42,9 @@ func (m *Machine) Hear(b Beat, arrived, now time.Time) {
 		case e.Kind == Bid:
 			m.hearBid(a, r, arrived, now)
 		case a.hold != nil:
-			if a.Elastic { // the sender's kernel may have answered for the address until now
+			// The sender's kernel may have answered for an Elastic IP until now. Unless the sender is the
+			// predecessor in a handover, it may also have announced the address behind a partition.
+			if a.Elastic || b.Instance != a.hold.former.Instance || now.Sub(a.since) >= aftermath {
 				a.hold.defend(defendPeer, now)
 			}
 		case known && e.Kind != Lost && a.released == "":

@@ -59,6 +59,11 @@ func (p *process) report() {
 			p.Log.Warn("another host also uses the address", "address", a.Address, "mac", a.Conflict)
 		}
 	}
+	for addr, was := range p.seen {
+		if _, planned := seen[addr]; !planned && was.State == member.LinkHeld {
+			p.Log.Info("released the address", "address", addr, "reason", "it is no longer in this server's plan")
+		}
+	}
 	p.seen = seen
 	if line := sentence(st, p.plan.ElasticIPs); line != p.said {
 		p.said = line

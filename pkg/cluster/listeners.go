@@ -59,7 +59,7 @@ func (s Spec) Listeners() []Listener {
 			Listener{PortRange{health, health}, "tcp", AtLoopback, name, "health", false, false})
 	}
 	if port := s.Ports.LinkPort(); s.Network.UsesLink() {
-		all = append(all, Listener{PortRange{port, port}, "udp", AtEvery, "muster-link", "broadcasts about the addresses on the link", len(s.Network.LoadBalancer.PoolsVia(ViaLink)) == 0, false})
+		all = append(all, Listener{PortRange{port, port}, "udp", AtEvery, "muster-link", "broadcasts about the addresses on the link", len(s.Network.LoadBalancer.PoolsVia(ViaLink)) == 0, true})
 	}
 	return byPort(all)
 }

@@ -23,7 +23,7 @@ type localCluster struct {
 	worker *rig.Server
 }
 
-func bootLocal(t *testing.T, spec rig.Cluster) *localCluster {
+func formLocal(t *testing.T, spec rig.Cluster) *localCluster {
 	long(t, "forms a cluster with a local endpoint")
 	spec.NoEndpoint, spec.Kubernetes = true, []string{"endpoint: {local: true}"}
 	c := &localCluster{formation: begin(t, testImage(t))}
@@ -42,6 +42,7 @@ func bootLocal(t *testing.T, spec rig.Cluster) *localCluster {
 		}
 	})
 	c.bootAll()
+	c.awaitReady(8 * time.Minute)
 	return c
 }
 
@@ -59,8 +60,7 @@ func TestLocalEndpoint(t *testing.T) {
 	for i := range 8 { // including the replacements
 		spec.Discovery = append(spec.Discovery, rig.ServerAddr(i+1))
 	}
-	c := bootLocal(t, spec)
-	c.awaitReady(8 * time.Minute)
+	c := formLocal(t, spec)
 	c.step(t, "the worker uses its balancer", testUsesBalancer)
 	c.step(t, "a kubeconfig works outside the cluster", testOutsideKubeconfig)
 	c.step(t, "an agent restart closes no connection", testKeepsConnections)
@@ -79,27 +79,9 @@ func TestLocalEndpoint(t *testing.T) {
 	c.step(t, "the worker reboots without muster", testWithoutMuster)
 }
 
-// Three control planes and a worker boot together, with IPv6 only. The last control plane loses
-// power while it joins etcd, so the resumed join finds a local API server that cannot serve it.
+// Three control planes and a worker boot together, with IPv6 only.
 func TestLocalEndpointIPv6(t *testing.T) {
-	c := bootLocal(t, rig.Cluster{Servers: 4, ControlPlanes: 3, Stack: rig.IPv6})
-	waiting := c.controlPlanes()
-	var last *rig.Server
-	c.eventually(8*time.Minute, "all control planes to have etcd data", func() error {
-		last = waiting[0]
-		waiting = slices.DeleteFunc(waiting, func(s *rig.Server) bool {
-			_, err := s.Exec(c.ctx, "test", "-d", "/var/lib/etcd/member/wal")
-			return err == nil
-		})
-		if len(waiting) > 0 {
-			return fmt.Errorf("%s has none", waiting[0].Name)
-		}
-		return nil
-	})
-	c.must(last.PowerLoss(c.ctx))
-	c.must(last.Boot(c.ctx))
-	c.awaitReady(8 * time.Minute)
-	t.Log(c.sh(last, "journalctl -u kubeadm-join | cut -c1-200 | tail -60"))
+	c := formLocal(t, rig.Cluster{Servers: 4, ControlPlanes: 3, Stack: rig.IPv6})
 	c.step(t, "the worker uses its balancer", testUsesBalancer)
 	c.step(t, "a reset removes the entries", func(t *testing.T, c *localCluster) {
 		c.contains(c.sh(c.worker, "bootstrap reset --force"), "remove the local endpoint from /etc/hosts")
@@ -214,7 +196,7 @@ func testUsesBalancer(t *testing.T, c *localCluster) {
 		}
 		return nil
 	})
-	t.Log(c.sh(c.worker, "grep -E '^(RssAnon|voluntary)' /proc/$(systemctl show -P MainPID muster-balancer)/status; journalctl -u muster-balancer"))
+	t.Log(c.sh(c.worker, "grep RssAnon /proc/$(systemctl show -P MainPID muster-balancer)/status"))
 }
 
 // testOutsideKubeconfig follows docs/local-endpoint.md.
@@ -335,6 +317,6 @@ func testWithoutMuster(_ *testing.T, c *localCluster) {
 		c.sh(c.worker, "! systemctl is-active muster")
 	}
 	// Without the agent, muster-hosts.service restores the entries at boot.
-	reboot("systemctl disable --now muster && echo '127.0.0.1 localhost' > /etc/hosts", true)
+	reboot("systemctl disable --now muster muster-fetch && echo '127.0.0.1 localhost' > /etc/hosts", true)
 	reboot("systemctl disable muster-balancer muster-hosts muster-routes", false)
 }

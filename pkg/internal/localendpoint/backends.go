@@ -34,18 +34,23 @@ func (b Backend) Healthy() bool { return b.Ready && b.Problem == "" }
 
 // Order returns the backends in the order in which a new connection tries them. Healthy backends come
 // first, by rank: this spreads the workers over the control planes, and gives each worker only one
-// backend to probe often. The others follow, starting with those whose connections have not failed.
+// backend to probe often. Next are those whose gate is still open, as during an etcd election. Among the
+// rest, those whose connections have not failed come first.
 func Order(backends []Backend) []Backend {
-	return slices.SortedStableFunc(slices.Values(backends), func(a, b Backend) int {
+	class := func(b Backend) int {
 		switch {
-		case a.Healthy() && b.Healthy():
-			return cmp.Compare(a.Rank, b.Rank)
-		case a.Healthy():
-			return -1
 		case b.Healthy():
+			return 0
+		case b.Ready:
 			return 1
 		}
-		return a.Failed.Compare(b.Failed)
+		return 2
+	}
+	return slices.SortedStableFunc(slices.Values(backends), func(a, b Backend) int {
+		if a.Healthy() && b.Healthy() {
+			return cmp.Compare(a.Rank, b.Rank)
+		}
+		return cmp.Or(cmp.Compare(class(a), class(b)), a.Failed.Compare(b.Failed))
 	})
 }
 

@@ -94,7 +94,7 @@ func TestOrder(t *testing.T) {
 	now := time.Now()
 	backends := []Backend{
 		{Rank: 1, Failed: now},
-		{Rank: 2, Ready: true, Problem: "etcd has no leader"},
+		{Rank: 2, Ready: true, Problem: "etcd has no leader", Failed: now},
 		{Rank: 6, Ready: true},
 		{Rank: 3, Failed: now.Add(-time.Minute)},
 		{Rank: 0},

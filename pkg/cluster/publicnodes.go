@@ -18,7 +18,7 @@ func (p Ports) OpenPorts() []PortRange {
 // agree with device.Device.WithPublicNode.
 func (n Network) canBeNodeAddress(a StaticAddress) bool {
 	if addr := a.Address.Addr(); n.PublicNodes() {
-		return a.Public || !addr.IsPrivate() && !sharedAddressSpace.Contains(addr)
+		return addr.IsGlobalUnicast() && (a.Public || !addr.IsPrivate() && !sharedAddressSpace.Contains(addr))
 	}
 	return !a.Public
 }

@@ -3,7 +3,7 @@ package device
 import "slices"
 
 // WithPublicNode returns the device with the first public address of each family as its node
-// address. An address outside the private ranges counts as public even if it is not marked.
+// address. A routable address outside the private ranges counts as public even if it is not marked.
 // usable reports whether the server can listen on an address.
 func (d Device) WithPublicNode(usable func(Address) bool) Device {
 	d.Addresses = slices.Clone(d.Addresses)
@@ -11,6 +11,9 @@ func (d Device) WithPublicNode(usable func(Address) bool) Device {
 	for i := range d.Addresses {
 		a := &d.Addresses[i]
 		f := family(a.Prefix.Addr())
+		if !a.Prefix.Addr().IsGlobalUnicast() {
+			continue
+		}
 		a.Public = a.Public || !IsPrivate(a.Prefix.Addr())
 		a.Node = a.Public && !found[f] && usable(*a)
 		found[f] = found[f] || a.Node

@@ -36,14 +36,15 @@ func DescribedDevices(spec cluster.Spec) []device.Device {
 const MaxSourceAddresses = 8
 
 // SourceAddresses returns the addresses from which a server with a public node address may connect
-// to other members: its node addresses, then its other public ones.
+// to other members: its node addresses, then its other public ones. It omits link-local addresses,
+// because other servers reject a list that has one.
 func SourceAddresses(n Node, d device.Device) []netip.Addr {
 	all := []netip.Addr{n.Private}
-	if n.Second.IsValid() {
+	if n.Second.IsGlobalUnicast() {
 		all = append(all, n.Second)
 	}
 	for _, a := range d.Addresses {
-		if addr := a.Prefix.Addr(); a.Public && len(all) < MaxSourceAddresses && !slices.Contains(all, addr) {
+		if addr := a.Prefix.Addr(); a.Public && addr.IsGlobalUnicast() && len(all) < MaxSourceAddresses && !slices.Contains(all, addr) {
 			all = append(all, addr)
 		}
 	}

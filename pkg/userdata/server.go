@@ -45,21 +45,25 @@ func (s Server) Of(c cluster.Cluster) (cluster.Cluster, error) {
 	if !found {
 		return c, fmt.Errorf("spec.static has no server with hostname %q", s.Name)
 	}
-	if othersArePrivate(c.Spec.Static) {
+	if !needsOthers(c.Spec) {
 		c.Spec.Static = own
 	}
 	return c, nil
 }
 
-// othersArePrivate says that a server's packet filter does without the list: it
-// lets private ranges in anyway (RFC 1918, RFC 4193), and others by spec.static.
-func othersArePrivate(servers []cluster.StaticServer) bool {
-	for _, s := range servers {
+// needsOthers reports whether a server needs the other servers' entries in spec.static.
+func needsOthers(spec cluster.Spec) bool {
+	if spec.Network.PublicNodes() {
+		// The firewall follows the members, but NO_PROXY has no shared subnet that covers them.
+		return len(spec.ProxyEnv()) > 0
+	}
+	// The firewall admits private ranges (RFC 1918, RFC 4193) anyway, and others from spec.static.
+	for _, s := range spec.Static {
 		for _, a := range s.Addresses {
 			if !a.Public && !a.Address.Addr().IsPrivate() {
-				return false
+				return true
 			}
 		}
 	}
-	return true
+	return false
 }

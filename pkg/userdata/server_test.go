@@ -98,6 +98,26 @@ func TestServerGetsItsOwnDescription(t *testing.T) {
 	}
 }
 
+func TestServerWithAPublicNodeAddress(t *testing.T) {
+	for _, marked := range []bool{false, true} {
+		all := load(t, staticFile(6, "203.0.113.0"))
+		all.Spec.Network.NodeAddress = cluster.AddressPublic
+		for _, s := range all.Spec.Static {
+			for i := range s.Addresses {
+				s.Addresses[i].Public = marked
+			}
+		}
+		if own, err := (Server{Name: "s5"}).Of(all); err != nil || len(own.Spec.Static) != 1 {
+			t.Errorf("marked %t: %d servers, %v; want only its own", marked, len(own.Spec.Static), err)
+		}
+		all.Spec.Proxy.HTTPS = "http://proxy.example.net:3128"
+		own, err := Server{Name: "s5"}.Of(all)
+		if diff := cmp.Diff(all.Spec.ProxyEnv(), own.Spec.ProxyEnv()); err != nil || diff != "" {
+			t.Errorf("marked %t: %v; it would reach other servers through the proxy (-all +own):\n%s", marked, err, diff)
+		}
+	}
+}
+
 func BenchmarkRender(b *testing.B) {
 	c := load(b, clusterFile)
 	for _, format := range Formats {

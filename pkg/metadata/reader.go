@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -134,6 +135,9 @@ func (r *Reader) Device(ctx context.Context) (device.Device, error) {
 	f, err := r.Read(ctx)
 	if err == nil && len(f.Missing) > 0 {
 		err = fmt.Errorf("metadata: %s has no %s, and it cannot be detected on the host: set it in spec.static", listed(f.From), strings.Join(f.Missing, ", no "))
+		if slices.Contains(f.Missing, "private address") && len(f.Device.Addresses) > 0 {
+			err = fmt.Errorf("%w, or set spec.network.nodeAddress: public if the servers have only public addresses", err)
+		}
 	}
 	return f.Device, err
 }

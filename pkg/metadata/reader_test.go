@@ -144,7 +144,7 @@ func TestReaderRefuses(t *testing.T) {
 		err     string
 	}{
 		{"another machine's", machine(seed(mac), "x", []string{"52:54:00:00:00:09"}), "describes a different server: cp1 (iid-1) has MAC 52:54:00:00:00:01, but this machine has 52:54:00:00:00:09"},
-		{"no private address", machine(seed(""), "x", nil, link("eth0", "147.75.1.3/31")), "/var/lib/cloud/seed/nocloud/meta-data, /var/lib/cloud/seed/nocloud/network-config has no private address"},
+		{"no private address", machine(seed(""), "x", nil, link("eth0", "147.75.1.3/31")), "/var/lib/cloud/seed/nocloud/meta-data, /var/lib/cloud/seed/nocloud/network-config has no private address, and it cannot be detected on the host: set it in spec.static, or set spec.network.nodeAddress: public"},
 		{"no seed", machine(nil, "x", nil), "no NoCloud seed"},
 		{"a drive that nobody mounted", machine(map[string]string{"run/udev/data/b11:0": "E:ID_FS_LABEL=CIDATA\n"}, "x", nil), "a disk is labelled CIDATA, but /run/muster/drive/meta-data does not exist: run systemctl start muster-drive to read the disk"},
 		{"damaged", machine(map[string]string{"var/lib/cloud/seed/nocloud/meta-data": "\t"}, "x", nil), "metadata: /var/lib/cloud/seed/nocloud/meta-data: meta-data: cannot be parsed"},

@@ -69,7 +69,7 @@ func nodeAddresses(k cluster.Kubernetes, d device.Device) (first, second netip.A
 	switch other, has := d.Private(10 - families[0]); {
 	case ok:
 	case !has:
-		return first, second, fmt.Errorf("device %s has no private address: muster uses only the private network; assign a private address at the provider", d.ID)
+		return first, second, fmt.Errorf("device %s has no private address: assign a private address at the provider, or set spec.network.nodeAddress: public", d.ID)
 	default:
 		return first, second, fmt.Errorf("device %s has no private IPv%d address, only %s, but spec.kubernetes.serviceSubnets starts with %s: "+
 			"assign a private address of that family at the provider, or list the servers' address family first in podSubnets and serviceSubnets", d.ID, families[0], other.Prefix, rangesOf(k))

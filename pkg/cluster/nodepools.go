@@ -44,7 +44,7 @@ func (v *validator) nodePoolAddresses(pool, of string) {
 	}
 	listed := 0
 	for _, s := range v.Spec.Static {
-		if slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool { return a.Public == (of == AddressPublic) }) {
+		if slices.ContainsFunc(s.Addresses, func(a StaticAddress) bool { return !v.Spec.Network.canBeNodeAddress(a) }) {
 			return
 		}
 		if len(s.Addresses) > 0 {

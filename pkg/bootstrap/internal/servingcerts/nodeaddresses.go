@@ -13,6 +13,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/services"
 )
@@ -163,7 +164,7 @@ func (f facts) accept(m member.Record, offered member.NodeAddresses, n *services
 			}
 		}
 	}
-	add(f.spec.Network.NodeAddress == cluster.AddressPublic, m.Address)
+	add(f.spec.Network.PublicNodes(), m.Address)
 	add(false, offered.Private...)
 	add(true, offered.Public...)
 	return refused
@@ -174,6 +175,10 @@ func (f facts) checkListed(m member.Record, a netip.Addr, public bool) (listed b
 	if a == m.Address {
 		return false, nil
 	}
+	sameKind := func(x cluster.StaticAddress) bool {
+		b := x.Address.Addr()
+		return b.Is4() == a.Is4() && public == (x.Public || f.spec.Network.PublicNodes() && b.IsGlobalUnicast() && !device.IsPrivate(b))
+	}
 	for _, s := range f.spec.Static {
 		has := func(b netip.Addr) bool {
 			return slices.ContainsFunc(s.Addresses, func(x cluster.StaticAddress) bool { return x.Address.Addr() == b })
@@ -183,7 +188,7 @@ func (f facts) checkListed(m member.Record, a netip.Addr, public bool) (listed b
 			listed = true
 		case has(a):
 			return false, fmt.Errorf("the address %s belongs to another server in spec.static", a)
-		case own && slices.ContainsFunc(s.Addresses, func(x cluster.StaticAddress) bool { return x.Public == public && x.Address.Addr().Is4() == a.Is4() }):
+		case own && slices.ContainsFunc(s.Addresses, sameKind):
 			return false, fmt.Errorf("the address %s is not one that spec.static lists for %s", a, m.Name)
 		}
 	}

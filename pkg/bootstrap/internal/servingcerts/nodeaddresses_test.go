@@ -66,6 +66,8 @@ func TestNodeAddresses(t *testing.T) {
 	reserving.Kubernetes.PodSubnets = []netip.Prefix{netip.MustParsePrefix("172.16.0.0/12")}
 	listing.Static = []cluster.StaticServer{{Hostname: "A", Addresses: []cluster.StaticAddress{{Address: netip.MustParsePrefix("192.0.2.1/24"), Public: true}}}}
 	public.Network.NodeAddress = cluster.AddressPublic
+	unmarked := public
+	unmarked.Static = []cluster.StaticServer{{Hostname: "a", Addresses: []cluster.StaticAddress{{Address: netip.MustParsePrefix("2001:db8::1/64")}}}}
 	type reports = map[string]string
 	for _, row := range []struct {
 		name   string
@@ -81,6 +83,7 @@ func TestNodeAddresses(t *testing.T) {
 		{"spec.static decides a conflict", listing, reports{"a": "192.0.2.1", "b": "192.0.2.1"}, "[192.0.2.1][][]"},
 		{"spec.static lists another address", listing, reports{"a": "192.0.2.9", "b": "192.0.2.2"}, "[][192.0.2.2][]"},
 		{"public node addresses", public, reports{"a": "192.0.2.9"}, "[10.0.0.1][10.0.0.2]?[]"},
+		{"spec.static lists another address without public: true", unmarked, reports{"a": "2001:db8::9", "b": ""}, "[10.0.0.1][10.0.0.2][]"},
 	} {
 		t.Run(row.name, func(t *testing.T) { newTwoNodes(row.spec, row.public).expect(t, row.want) })
 	}

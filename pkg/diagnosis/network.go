@@ -19,7 +19,7 @@ func (d *diagnosis) alone(servers []member.Status) bool {
 	if len(where(servers, func(s member.Status) bool { return s.Role == own[0].Role })) == 1 || etcdOf(own[0]).Leader {
 		return false // all of the other role are gone, which has a sentence of its own
 	}
-	d.add(Alone, own, fmt.Sprintf("%s cannot reach any of the %d other servers on the private network, although its network interface is up. Check the switch, VLAN, routes and firewalls. If the other servers are off, power them on. Use bootstrap restore only if the control planes are permanently lost.", own[0].Name, len(servers)-1))
+	d.add(Alone, own, fmt.Sprintf("%s cannot reach any of the %d other servers on the cluster's network, although its network interface is up. Check the switch, VLAN, routes and firewalls. If the other servers are off, power them on. Use bootstrap restore only if the control planes are permanently lost.", own[0].Name, len(servers)-1))
 	return true
 }
 
@@ -41,9 +41,9 @@ func (d *diagnosis) silent(servers []member.Status) {
 		return !answers(s) && !d.explained[s.Name] && !successor
 	})
 	if off := where(missing, func(s member.Status) bool { return !s.AgentStopped }); len(off) > 0 {
-		text := absence(off[0]) + ". It is powered off, rebooting, or disconnected from the private network."
+		text := absence(off[0]) + ". It is powered off, rebooting, or disconnected from the cluster's network."
 		if len(off) > 1 {
-			text = fmt.Sprintf("%s are unreachable (first seen on %s at %s). They are powered off or disconnected from the private network; look for a common cause.", names(off), off[0].Name, moment(off[0].SilentSince))
+			text = fmt.Sprintf("%s are unreachable (first seen on %s at %s). They are powered off or disconnected from the cluster's network; look for a common cause.", names(off), off[0].Name, moment(off[0].SilentSince))
 		}
 		if !d.down {
 			text += " The cluster is still available."

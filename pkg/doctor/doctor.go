@@ -199,7 +199,7 @@ func notChecked(why string) member.Check {
 var (
 	noNode    = notChecked("this server is not a node yet")
 	noPlane   = notChecked("this server is not a control plane")
-	noAddress = notChecked("this server has no private address yet")
+	noAddress = notChecked("this server has no node address yet")
 	noAgent   = notChecked("the agent is not responding")
 )
 

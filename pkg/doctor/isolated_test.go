@@ -77,7 +77,7 @@ func isolatedRows() []row {
 		{"fsync", "warn fsync", "cannot measure", given(tmpfs("nr_inodes=1"))},
 		{"fsync", "fail fsync", "no space left", given(tmpfs("size=4k"))},
 		{"link", "ok", "lo is up", given(set(func(s *Server) { s.Node.Private = netip.MustParseAddr("127.0.0.1") }))},
-		{"link", "skipped", "no private address", given(set(func(s *Server) { s.Node.Private = netip.Addr{} }))},
+		{"link", "skipped", "no node address", given(set(func(s *Server) { s.Node.Private = netip.Addr{} }))},
 		{"link", "fail address-missing", "not assigned", nil},
 		{"link", "fail link-down", "ip link set near up", given(cabled, sh("ip link set near down"))},
 		{"link", "fail link-no-carrier", "near has no carrier", given(cabled, sh("ip link set near down; ip link set far down; ip link set near up"))},

@@ -57,7 +57,7 @@ func (s Server) link(context.Context) member.Check {
 	link := s.privateLink()
 	switch {
 	case link == nil:
-		return coded(codeAddressMissing, fail(cutOff+"Check ip address, and restart the network service (for example, systemd-networkd).", "private address %s is not assigned to any interface", s.Node.Private))
+		return coded(codeAddressMissing, fail(cutOff+"Check ip address, and restart the network service (for example, systemd-networkd).", "node address %s is not assigned to any interface", s.Node.Private))
 	case link.Flags&net.FlagUp == 0:
 		return coded(codeLinkDown, fail(cutOff+"Run ip link set "+link.Name+" up.", "interface %s is administratively down", link.Name))
 	case link.RawFlags&syscall.IFF_RUNNING == 0:

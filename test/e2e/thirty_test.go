@@ -92,7 +92,7 @@ func (c breaking) ofNetwork() []fault {
 		{"one server's BGP traffic is dropped", "cp1", "w1: a BGP session has been down", c.drops(fmt.Sprint("ip saddr ", w1.Addr, " tcp dport 179"))},
 		{"the BGP MD5 password is wrong", "cp1", "BGP session.*MD5", func() func() { password("rig-tor", "other"); return func() { password("other", "rig-tor") } }},
 		{"the routers drop traffic to the Elastic IP", "cp1", "the endpoint .* is unreachable", c.drops(fmt.Sprint("ip daddr ", rig.ElasticIP))},
-		{"the private network is down, but the public network is up", "w1", "w1 cannot reach any .* private network", c.drops(fmt.Sprint("ip saddr ", w1.Addr), fmt.Sprint("ip daddr ", w1.Addr))},
+		{"the private network is down, but the public network is up", "w1", "w1 cannot reach any .* cluster's network", c.drops(fmt.Sprint("ip saddr ", w1.Addr), fmt.Sprint("ip daddr ", w1.Addr))},
 		{"a cable is unplugged", "w2", "w2: interface .* has no carrier", c.unplugs(w2)},
 		{"two servers have the same address", "cp1", "w1 also has .* belongs to w2", c.on("w1", fmt.Sprint("ip address add ", w2.Addr, "/32", link), fmt.Sprint("ip address del ", w2.Addr, "/32", link))},
 		{"the metadata service is unreachable", "cp1", "cannot read metadata", c.drops(fmt.Sprint("ip daddr ", rig.MetadataAddr))},

@@ -32,6 +32,7 @@ func newPublicSite(t *testing.T) site {
 	s.outside.ip(t, "addr add 147.75.100.20/24 dev up1", "addr add 147.75.100.21/24 dev up1",
 		"addr add 2604:1380:1:4f00::20/64 dev up1 nodad", "addr add 2604:1380:1:4f00::21/64 dev up1 nodad")
 	server.echo(t, 51820)
+	s.outside.ip(t, "route add 147.75.100.200/32 via 147.75.100.3")
 	s.pod.echo(t, 9761)
 	return s
 }
@@ -45,6 +46,8 @@ func TestOnlyMembersAreAdmitted(t *testing.T) {
 		{"a neighbour routes to a pod", outside, "tcp", neighbour, pod, podPort, false},
 		{"a neighbour routes to a pod, at an open port", outside, "tcp", neighbour, pod, 9761, false},
 		{"a member routes to a pod", outside, "tcp", fellow, pod, podPort, true},
+		{"a neighbour, a Service at the node's address", outside, "tcp", neighbour, public, 8000, true},
+		{"a neighbour, a Service at a pool address", outside, "tcp", neighbour, addr("147.75.100.200"), 8000, true},
 		{"a pod connects to the outside", inPod, "tcp", pod, client, 443, true},
 		{"a neighbour, the endpoint", outside, "tcp", neighbour, eip, 6443, true},
 	}

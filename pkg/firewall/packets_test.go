@@ -74,6 +74,7 @@ func newSite(t *testing.T) site {
 	chain prerouting {
 		type nat hook prerouting priority dstnat;
 		fib daddr type local tcp dport 30080 dnat to 172.16.1.2:8080
+		ip daddr { 147.75.100.3, 147.75.100.200 } tcp dport 8000 dnat to 172.16.1.2:8080
 	}
 }`, "nft", "-f", "-")
 	for _, port := range []int{2379, 2380, 6443, 9760, 9761, 9762, 9763, 10250, ssh, 8472, 179} {

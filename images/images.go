@@ -97,6 +97,16 @@ func Ensure(ctx context.Context, o Options) (Image, error) {
 	return b.bakeOver(ctx, o, image)
 }
 
+// Programs returns the directory with the Kubernetes and etcd binaries, and builds them if they are not in the cache.
+func Programs(ctx context.Context, o Options) (string, error) {
+	b, err := newBuilder(o)
+	if err != nil {
+		return "", err
+	}
+	components, err := b.components(ctx)
+	return filepath.Join(components, "bin"), err
+}
+
 // Archives are the files of the container images in that store.
 func Archives(ctx context.Context, o Options) ([]string, error) {
 	b, err := newBuilder(o)

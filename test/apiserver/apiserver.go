@@ -12,6 +12,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -39,37 +40,92 @@ func Start(t *testing.T) kubeapi.Access {
 	if err != nil || len(found) == 0 {
 		t.Skip("no kube-apiserver (make e2e builds one): nothing was tried against a real API server")
 	}
-	bin, dir := filepath.Dir(slices.Max(found)), t.TempDir()
-	admin, err := administrator(dir)
+	s, err := Launch(t.Context(), filepath.Dir(slices.Max(found)), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, peers, secure := freePort(t), freePort(t), freePort(t)
-	run(t, filepath.Join(bin, "etcd"), "--data-dir="+filepath.Join(dir, "etcd"), "--unsafe-no-fsync",
+	t.Cleanup(func() {
+		if output := s.Stop(); t.Failed() {
+			fmt.Fprint(t.Output(), output)
+		}
+	})
+	return s.Access
+}
+
+// Server is a running API server and its etcd.
+type Server struct {
+	Access   kubeapi.Access // of an administrator
+	dir      string
+	programs []*exec.Cmd
+}
+
+// Launch starts the etcd and kube-apiserver in the directory bin on loopback, with their files in
+// dir, and waits until the API server is ready.
+func Launch(ctx context.Context, bin, dir string) (_ *Server, err error) {
+	admin, err := administrator(dir)
+	if err != nil {
+		return nil, err
+	}
+	ports, err := freePorts(3)
+	if err != nil {
+		return nil, err
+	}
+	store, peers, secure := ports[0], ports[1], ports[2]
+	s := &Server{Access: kubeapi.Access{Server: &url.URL{Scheme: "https", Host: secure}, Client: &admin}, dir: dir}
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("%w\n%s", err, s.Stop())
+		}
+	}()
+	if err := s.run(filepath.Join(bin, "etcd"), "--data-dir="+filepath.Join(dir, "etcd"), "--unsafe-no-fsync",
 		"--listen-client-urls=http://"+store, "--advertise-client-urls=http://"+store, "--listen-peer-urls=http://"+peers,
-		"--initial-advertise-peer-urls=http://"+peers, "--initial-cluster=default=http://"+peers)
-	_, port, _ := net.SplitHostPort(secure)
+		"--initial-advertise-peer-urls=http://"+peers, "--initial-cluster=default=http://"+peers); err != nil {
+		return nil, err
+	}
 	key := filepath.Join(dir, "admin.key")
-	run(t, filepath.Join(bin, "kube-apiserver"), "--etcd-servers=http://"+store, "--bind-address=127.0.0.1", "--secure-port="+port, "--cert-dir="+dir,
+	if err := s.run(filepath.Join(bin, "kube-apiserver"), "--etcd-servers=http://"+store, "--bind-address=127.0.0.1", "--secure-port="+s.Access.Server.Port(), "--cert-dir="+dir,
 		"--client-ca-file="+filepath.Join(dir, "admin.crt"), "--authorization-mode=RBAC", "--service-cluster-ip-range=10.96.0.0/16,fd98::/108",
-		"--service-account-issuer=https://muster.invalid", "--service-account-key-file="+key, "--service-account-signing-key-file="+key)
-	access := kubeapi.Access{Server: &url.URL{Scheme: "https", Host: secure}, Client: &admin}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		"--service-account-issuer=https://muster.invalid", "--service-account-key-file="+key, "--service-account-signing-key-file="+key); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
 		if pem, err := os.ReadFile(filepath.Join(dir, "apiserver.crt")); err == nil {
-			access.Roots = x509.NewCertPool()
-			access.Roots.AppendCertsFromPEM(pem)
-			if err = access.API().Readyz(ctx); err == nil {
-				return access
+			s.Access.Roots = x509.NewCertPool()
+			s.Access.Roots.AppendCertsFromPEM(pem)
+			if err = s.Access.API().Readyz(ctx); err == nil {
+				return s, nil
 			}
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatal("the API server is not ready after a minute")
+			return nil, fmt.Errorf("waiting up to a minute for the API server to be ready: %w", context.Cause(ctx))
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
+}
+
+// Kubeconfig returns the administrator's kubeconfig.
+func (s *Server) Kubeconfig() ([]byte, error) {
+	ca, caErr := os.ReadFile(filepath.Join(s.dir, "apiserver.crt"))
+	cert, certErr := os.ReadFile(filepath.Join(s.dir, "admin.crt"))
+	key, keyErr := os.ReadFile(filepath.Join(s.dir, "admin.key"))
+	if err := errors.Join(caErr, certErr, keyErr); err != nil {
+		return nil, err
+	}
+	return kubeapi.Kubeconfig(s.Access.Server.String(), ca, kubeapi.User{Cert: cert, Key: key})
+}
+
+// Stop kills both programs and returns the end of their output.
+func (s *Server) Stop() (output string) {
+	for _, cmd := range slices.Backward(s.programs) {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait() // it was killed
+		log := cmd.Stdout.(*bytes.Buffer).Bytes()
+		output += fmt.Sprintf("last output of %s:\n%s", filepath.Base(cmd.Path), log[max(0, len(log)-3000):])
+	}
+	return output
 }
 
 // administrator makes a certificate that is its own CA.
@@ -100,30 +156,26 @@ func administrator(dir string) (tls.Certificate, error) {
 	return tls.X509KeyPair(certPEM, keyPEM)
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+// freePorts returns n different loopback addresses on which nothing listens.
+func freePorts(n int) (addresses []string, err error) {
+	for range n {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return nil, err
+		}
+		defer l.Close()
+		addresses = append(addresses, l.Addr().String())
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return addresses, nil
 }
 
-// run starts a program that ends with the test, which shows its last words if it fails.
-func run(t *testing.T, argv ...string) {
-	t.Helper()
-	var said bytes.Buffer
+func (s *Server) run(argv ...string) error {
+	var log bytes.Buffer
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
+		return err
 	}
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was killed
-		if t.Failed() {
-			fmt.Fprintf(t.Output(), "%s said at last:\n%s", filepath.Base(argv[0]), said.Bytes()[max(0, said.Len()-3000):])
-		}
-	})
+	s.programs = append(s.programs, cmd)
+	return nil
 }

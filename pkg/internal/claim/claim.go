@@ -24,8 +24,9 @@ const (
 	// silence is how long a holder may send no beats before other servers bid.
 	silence = 3 * Period
 	// expiry is when a successor takes an address for which the silent holder's kernel still answers.
-	// It is just before that kernel removes the address, so that clients see no gap.
-	expiry = Lifetime - 100*time.Millisecond
+	// It is just before that kernel removes the address, so that clients see no gap. It is no earlier,
+	// because the kernel can be almost a Period late, and both servers answer until then.
+	expiry = Lifetime - 40*time.Millisecond
 	// spread staggers the bids by score, so that few servers in a large cluster send one.
 	spread = 20 * time.Millisecond
 	// bidWait is how long a bidder waits for a better bid or for the holder's objection.

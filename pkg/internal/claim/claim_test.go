@@ -94,7 +94,7 @@ func TestFailoverTimes(t *testing.T) {
 		overlap       time.Duration // the longest time in which two do
 	}{
 		{"power loss", (*world).powerOff, member.MoveSilent, 1500 * ms, 1700 * ms, 1700 * ms, 0},
-		{"frozen", func(_ *world, s *server) { s.frozen = true }, member.MoveSilent, 1750 * ms, 1910 * ms, 0, Period},
+		{"frozen", func(_ *world, s *server) { s.frozen = true }, member.MoveSilent, 1810 * ms, 1970 * ms, 0, Period},
 		{"unhealthy", func(w *world, s *server) { w.setFit(s, false) }, member.MoveUnhealthy, 45 * ms, 55 * ms, 55 * ms, 0},
 		{"handover", func(w *world, s *server) { w.setYield(s, true) }, member.MoveHandover, 45 * ms, 55 * ms, 0, linger + 5*ms},
 	} {

@@ -207,7 +207,8 @@ func (w *world) tick(s *server) {
 		w.t.Fatalf("%s asks for a Tick in the past", s.Node)
 	}
 	for _, addr := range out.Renew {
-		s.kernel[addr] = w.now.Add(Lifetime + time.Duration(w.rand.Int64N(int64(300*time.Millisecond))))
+		// Linux rounds the timer twice. With HZ=250, an address was seen to last up to 400 ms longer.
+		s.kernel[addr] = w.now.Add(Lifetime + time.Duration(w.rand.Int64N(int64(450*time.Millisecond))))
 	}
 	for _, datagram := range out.Beat.Datagrams() {
 		if s.beats++; !w.dropBeats {

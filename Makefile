@@ -191,8 +191,8 @@ shell: root ## open a shell on a demo control plane (NAME=node3: on that server)
 lab: go ## serve metadata to lab servers: make lab INVENTORY=lab.yaml LISTEN=10.99.14.1:80
 	$(GO_RUN) ./test/labmetadata --inventory "$(or $(INVENTORY),lab.yaml)" --listen "$(or $(LISTEN),:80)" $(if $(FILES),--files "$(FILES)")
 
-bench: preflight build ## run the benchmarks and compare the results with the budgets (CASE=size|fence|formation|bare: one case; PAIRS=1; BASELINE=FILE: another agent for the fence)
-	test/need.sh e2e
+bench: preflight build ## run the benchmarks and compare the results with the budgets (CASE=size|fence|link|formation|bare: one case; PAIRS=1; BASELINE=FILE: another agent for the fence)
+	test/need.sh bench
 	$(GO_RUN) ./test/bench --case "$(CASE)" --pairs "$(or $(PAIRS),5)" --baseline "$(BASELINE)"
 
 bench-gossip: go ## benchmark the roll call with 1,000 servers in virtual time and 100 processes in namespaces (requires root; 8 minutes)

@@ -2,7 +2,7 @@
 # Installs the Debian packages that a make target lacks, and says which and why.
 # It looks for the commands themselves, so a machine that has them is not touched.
 #
-#   test/need.sh build|test|e2e|pages|dist|packages|emulation|machines|arm64
+#   test/need.sh build|test|e2e|bench|pages|dist|packages|emulation|machines|arm64
 # shellcheck disable=SC2034 # the argument selects a table by its name
 set -euo pipefail
 
@@ -47,6 +47,9 @@ mkfs.ext4                 e2fsprogs              formats the test server disks
 swtpm                     swtpm                  emulates TPMs for the test servers
 mount                     mount                  mounts the test server disks
 unshare                   util-linux             creates namespaces for the test servers"
+bench="$e2e
+keepalived                keepalived             is a peer in the failover benchmark
+curl                      curl                   runs the health check of keepalived"
 
 pages="
 chromium                  chromium               tests render the report in a browser
@@ -82,8 +85,8 @@ qemu-system-aarch64       qemu-system-arm        runs the arm64 VM
 /usr/lib/ipxe/qemu/efi-virtio.rom ipxe-qemu      provides the network card ROM for the arm64 VM"
 
 case ${1:-} in
-build | test | e2e | pages | dist | packages | emulation | machines | arm64) table=${!1} ;;
-*) echo "usage: test/need.sh build|test|e2e|pages|dist|packages|emulation|machines|arm64" >&2; exit 64 ;;
+build | test | e2e | bench | pages | dist | packages | emulation | machines | arm64) table=${!1} ;;
+*) echo "usage: test/need.sh build|test|e2e|bench|pages|dist|packages|emulation|machines|arm64" >&2; exit 64 ;;
 esac
 
 missing=()
@@ -116,6 +119,11 @@ if has cloud-init && [ ! -e /etc/cloud/cloud-init.disabled ]; then
 	"${as_root[@]}" mkdir -p /etc/cloud
 	"${as_root[@]}" touch /etc/cloud/cloud-init.disabled
 fi
+options=()
+if has keepalived; then
+	echo "make: leaving out keepalived's service, which the package would enable; to add it, run: apt-get reinstall -o DPkg::Options::=--force-confmiss keepalived" >&2
+	options=(-o 'DPkg::Options::=--path-exclude=*/keepalived.service' -o DPkg::Options::=--path-exclude=/etc/init.d/keepalived)
+fi
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 # A machine that has just booted may be installing its updates: wait for it, 10 minutes
@@ -128,7 +136,7 @@ install() {
 		((tries < 119)) || echo "make: another program is installing packages; waiting for it to finish" >&3
 		sleep 5
 	done
-	apt install -y --no-install-recommends "${missing[@]}"
+	apt install -y --no-install-recommends "${options[@]}" "${missing[@]}"
 }
 if ! install 3>&2 >"$log" 2>&1; then
 	tail -n 20 "$log" >&2

@@ -3,6 +3,7 @@
 //
 //	make bench                                    # all cases
 //	make bench CASE=bare PAIRS=1                  # one pair of one case
+//	make bench CASE=link                          # layer-2 failover, compared with keepalived and MetalLB
 //	make bench CASE=fence BASELINE=old/bootstrap  # the fence, compared with another agent
 package main
 
@@ -48,7 +49,7 @@ func run(ctx context.Context) (missed int, err error) {
 	flag.StringVar(&b.agent, "agent", "bin/bootstrap", "the agent")
 	flag.StringVar(&b.userdata, "userdata", "bin/userdata", "the generator")
 	flag.StringVar(&b.baseline, "baseline", "", "another agent to measure in the fence case too; its userdata must be in the same directory")
-	only := flag.String("case", "", "the only case to run: size, fence, formation or bare (default: all)")
+	only := flag.String("case", "", "the only case to run: size, fence, link, formation or bare (default: all)")
 	fenceOnly := flag.Bool("fence", false, "the same as --case fence")
 	flag.IntVar(&b.formations, "formations", 20, "how many light clusters to form for a median; 0 leaves the fence out")
 	flag.Parse()
@@ -62,7 +63,7 @@ func run(ctx context.Context) (missed int, err error) {
 		name       string
 		needsImage bool
 		measure    func(context.Context) ([]result, error)
-	}{{"size", false, b.binary}, {"fence", false, b.fence}, {"formation", true, b.formation}, {"bare", true, b.bare}}
+	}{{"size", false, b.binary}, {"fence", false, b.fence}, {"link", false, b.link}, {"formation", true, b.formation}, {"bare", true, b.bare}}
 	if b.cache, err = images.DefaultCache(b.cache); err != nil {
 		return 0, err
 	}
@@ -86,7 +87,7 @@ func run(ctx context.Context) (missed int, err error) {
 		results = append(results, more...)
 	}
 	if !known {
-		return 0, fmt.Errorf("unknown case %q; expected size, fence, formation or bare", *only)
+		return 0, fmt.Errorf("unknown case %q; expected size, fence, link, formation or bare", *only)
 	}
 	fmt.Println()
 	return table(os.Stdout, results), nil

@@ -16,7 +16,7 @@ type result struct {
 }
 
 // noBudget marks a result that is only shown for comparison.
-const noBudget = 0
+const noBudget = -1
 
 func (r result) missed() bool { return r.budget != noBudget && r.value > r.budget }
 

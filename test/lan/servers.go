@@ -21,7 +21,9 @@ const ReadyURL = "https://127.0.0.1:6443/readyz"
 type API struct {
 	// EtcdSilent makes requests block unless they exclude the etcd checks.
 	EtcdSilent atomic.Bool
-	server     *httptest.Server
+	// Checked receives a value when a request arrives while a receiver is waiting.
+	Checked chan struct{}
+	server  *httptest.Server
 }
 
 // StartAPI starts an API at ReadyURL, and writes the certificate that clients must trust to caFile.
@@ -30,10 +32,14 @@ func (h *Host) StartAPI(caFile string) (*API, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &API{}
+	a := &API{Checked: make(chan struct{})}
 	a.server = &httptest.Server{Listener: l, Config: &http.Server{
 		ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			select {
+			case a.Checked <- struct{}{}:
+			default:
+			}
 			if a.EtcdSilent.Load() && !strings.Contains(r.URL.RawQuery, "exclude=etcd") {
 				<-r.Context().Done()
 			}

@@ -111,13 +111,17 @@ func (v *validator) discovery() {
 		case len(set) > 1:
 			v.errorf(p, "move "+p+"."+set[len(set)-1]+" to a separate element", "combines %s; only one method is allowed per element", strings.Join(set, " and "))
 		case len(set) == 0 && v.fine(p+".packetAPI") && v.fine(p+".subnet") && v.fine(p+".dns"):
-			v.missing(p+".static", "set "+p+".subnet: private, or set one of static, dns, multicast, packetAPI and eip")
+			hint := "set " + p + ".subnet: private, or set one of static, dns, multicast, packetAPI and eip"
+			if v.Spec.Network.PublicNodes() {
+				hint = "set " + p + ": " + v.unlistedMethod() + ", or list public addresses of servers in its static key"
+			}
+			v.missing(p+".static", hint)
 		}
 		v.subnet(p+".subnet", d.Subnet)
 		v.dnsName(p+".dns", d.DNS)
 		v.packetAPI(p+".packetAPI", d.PacketAPI)
 		if d.EIP && v.Spec.Kubernetes.Endpoint.Address == "" {
-			v.errorf(p+".eip", "set "+p+": {subnet: private}, or set "+endpointKey+" to the cluster's endpoint", "requires kubernetes.endpoint to be set")
+			v.errorf(p+".eip", "set "+p+": "+v.unlistedMethod()+", or set "+endpointKey+" to the cluster's endpoint", "requires kubernetes.endpoint to be set")
 		}
 		for j, a := range d.Static {
 			v.staticSeed(fmt.Sprintf("%s.static[%d]", p, j), a, seen[a])
@@ -147,11 +151,19 @@ func (v *validator) enoughDiscovery(at string, ways, static []string) {
 		v.missing(at, v.discoveryHint()+"; a joining server needs it to find the cluster")
 	case len(v.Spec.Discovery) == 0 && n > 1:
 		v.missing(at, fmt.Sprintf("%s; %d servers need it to find each other", v.discoveryHint(), n))
-	case len(ways) > 0 && len(static) == 0 && !others && v.Spec.Join.CA == "" && n > 1:
-		v.errorf(at, "add {subnet: private} to "+at, "the eip method only discovers an existing cluster; founding servers cannot use it to find each other")
+	case len(ways) > 0 && len(static) == 0 && !others && v.Spec.Join.CA == "" && n > 1 && !v.Spec.Kubernetes.Endpoint.Local: // localEndpoint reports eip
+		v.errorf(at, "add "+v.unlistedMethod()+" to "+at+", or list the servers' addresses with the static method", "the eip method only discovers an existing cluster; founding servers cannot use it to find each other")
 	case len(static) == 1 && n > 2 && !others && v.whole(at):
 		v.warnf(at, "list private addresses of more founding servers", "if %s does not boot, the other servers cannot discover each other", static[0])
 	}
+}
+
+// unlistedMethod is a discovery method that needs no list of addresses, and suits the node addresses.
+func (v *validator) unlistedMethod() string {
+	if v.Spec.Network.PublicNodes() {
+		return "{dns: servers}"
+	}
+	return "{subnet: private}"
 }
 
 // discoveryHint proposes the servers in spec.static, if the file has their addresses.

@@ -47,7 +47,7 @@ func TestDiscovery(t *testing.T) {
 		"a password":      {"packetAPI: {url: 'https://u:p@api.example.net', project: a}", []string{token, `12:24: spec.discovery[0].packetAPI.url: "https://u:p@api.example.net" must be an http or https URL with a host and no credentials, query or fragment (use https://api.example.net)`}},
 		"the token in it": {api + ", token: abc}", []string{token, "12:79: spec.discovery[0].packetAPI.token: unknown key (remove it; valid keys: url, project, tag, metro)"}},
 		"founders by the EIP": {"eip: true", []string{
-			"12:5: spec.discovery: the eip method only discovers an existing cluster; founding servers cannot use it to find each other (add {subnet: private} to spec.discovery)",
+			"12:5: spec.discovery: the eip method only discovers an existing cluster; founding servers cannot use it to find each other (add {subnet: private} to spec.discovery, or list the servers' addresses with the static method)",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

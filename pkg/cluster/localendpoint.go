@@ -33,7 +33,7 @@ func (v *validator) localEndpoint() {
 		if at := index("spec.discovery", i); d.EIP {
 			hint := "remove " + at
 			if len(v.Spec.Discovery) == 1 {
-				hint = "set " + at + ": {subnet: private}, or use another discovery method"
+				hint = "set " + at + ": " + v.unlistedMethod() + ", or list the servers' addresses with the static method"
 			}
 			v.errorf(at+".eip", hint, "cannot be used with a local endpoint, which resolves only after a server has found the cluster")
 		}

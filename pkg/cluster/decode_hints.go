@@ -297,6 +297,7 @@ var calledElsewhere = map[string]string{
 	"workers":              "remove it; spec.servers.expect counts all servers, and those that do not become control planes are workers",
 	"certificateKey":       "remove it; the agents distribute the keys",
 	"vip":                  "move it to spec.network.elasticIPs; spec.kubernetes.endpoint is the same address with port 6443",
+	"autoAssign":           "remove it; manual: true in a pool has the effect of autoAssign: false",
 	"cni":                  "move it to spec.network.podNetwork; pod networks other than flannel and calico belong in spec.addons",
 }
 
@@ -304,7 +305,11 @@ var calledElsewhere = map[string]string{
 func keyHint(key, near string, mapping *yaml.Node, path string, t reflect.Type) string {
 	valid := "; valid keys: " + strings.Join(keysOf(t), ", ")
 	switch {
-	case calledElsewhere[key] != "":
+	case selectsLink(key, mapping, t) && valueIndex(mapping, "via") >= 0:
+		return "remove it; via is already set"
+	case selectsLink(key, mapping, t):
+		return "remove it and set " + path + ".via: link"
+	case calledElsewhere[key] != "" && virtualIPKey(key, t) == "":
 		return calledElsewhere[key]
 	case near != "" && valueIndex(mapping, near) < 0:
 		return "did you mean " + near + "?"

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net/netip"
@@ -210,7 +211,10 @@ func (d *decoder) unknown(kn, mapping *yaml.Node, path string, t reflect.Type) s
 		d.add(SeverityError, at, path, "", "unknown key")
 		return ""
 	}
-	near := nearest(kn.Value, keysOf(t))
+	near := cmp.Or(virtualIPKey(kn.Value, t), nearest(kn.Value, keysOf(t)))
+	if selectsLink(kn.Value, mapping, t) {
+		near = "via"
+	}
 	d.add(SeverityError, at, join(path, abbreviate(kn.Value)), keyHint(kn.Value, near, mapping, path, t), "unknown key")
 	return near
 }

@@ -266,7 +266,11 @@ func nearAbsolute(text, dir string) string {
 // allowedHint lists the values of an enumeration, after the one that is closest to the text.
 func allowedHint(text string, allowed []string) string {
 	hint := "allowed: " + strings.Join(allowed, ", ")
-	if near := nearest(bare(text), allowed); near != "" && len(allowed) > 1 {
+	near := nearest(bare(text), allowed)
+	if meansLink(text) && slices.Contains(allowed, ViaLink) {
+		near = ViaLink
+	}
+	if near != "" && len(allowed) > 1 {
 		return "did you mean " + near + "? " + hint
 	}
 	return hint

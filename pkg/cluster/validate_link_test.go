@@ -57,3 +57,35 @@ func TestLinkAddressOfAServer(t *testing.T) {
 		t.Errorf("got %v, want %s", problems, want)
 	}
 }
+
+// Each of these mistakes has one error, whose hint leads to a valid file.
+func TestHabitsFromOtherLoadBalancers(t *testing.T) {
+	const (
+		vip  = "static K.endpoint: 10.0.1.50:6443 && N.elasticIPs: [{on: control-planes, %s}]"
+		pool = "static N.loadBalancer.pools: [{name: a, %s}]"
+		one  = "address: 10.0.1.50/32, "
+		some = "addresses: [10.0.1.200/30], "
+	)
+	for _, tt := range []struct{ format, keys, hint string }{
+		{vip, one + "via: ARP", "did you mean link?"},
+		{vip, one + "via: vrrp", "did you mean link?"},
+		{vip, one + "via: nodes", "allowed: bgp, link"},
+		{vip, one + "mode: layer2", "remove it and set spec.network.elasticIPs[0].via: link"},
+		{vip, one + "arp: true", "remove it and set spec.network.elasticIPs[0].via: link"},
+		{vip, one + "via: link, mode: arp", "remove it; via is already set"},
+		{vip, "vip: 10.0.1.50, via: link", "did you mean address?"},
+		{vip, "address: 10.0.1.50/24, via: link", "use 10.0.1.50/32"},
+		{pool, some + "via: l2", "did you mean link?"},
+		{pool, some + "via: layer-2", "did you mean link?"},
+		{pool, some + "protocol: layer2", "remove it and set spec.network.loadBalancer.pools[0].via: link"},
+		{pool, some + "via: link, autoAssign: false", "remove it; manual: true"},
+		{pool, "addresses: [10.0.1.200/24], via: link", "use 10.0.1.200/32, or "},
+		{"static K.endpoint: 10.0.1.50:6443 && N.virtualIPs: [{on: control-planes, %s}]", one + "via: link", "did you mean elasticIPs?"},
+	} {
+		line := fmt.Sprintf(tt.format, tt.keys)
+		_, problems := parseAndFollow(t, []byte(edited(t, line)))
+		if errs := errorsOf(problems); len(errs) != 1 || !strings.HasPrefix(errs[0].Hint, tt.hint) {
+			t.Errorf("%s\ngot %v, want one error with the hint %q", line, errs, tt.hint)
+		}
+	}
+}

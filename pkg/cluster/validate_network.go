@@ -151,6 +151,7 @@ func (v *validator) network() {
 		}
 		if !e.Address.IsSingleIP() {
 			v.errorf(p, fmt.Sprintf("use %s/%d for each address that the control planes announce", a, a.BitLen()), "%s is a range, expected a single address", e.Address)
+			v.broken[p] = true // overlaps with the rest of the range would only be noise
 		} else if !isUnicast(a) {
 			v.errorf(p, v.withoutElasticIP(p, e.Address)+usableAddresses(e.Via, "an address"), "%s cannot be announced", a)
 		}

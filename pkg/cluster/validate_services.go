@@ -89,6 +89,7 @@ func (v *validator) services() {
 	switch {
 	case (bgp.Services == ServicesNone || bgp.Services == ServicesBuiltin) && bgp.Namespace != "":
 		v.errorf(bgpAt+".namespace", "remove it, or set "+bgpAt+".services to metallb, calico or cilium", "only applies to a speaker that you install yourself, but network.bgp.services is set to %s", bgp.Services)
+	case !v.viaKnown():
 	case bgp.Services == ServicesNone && routed > 0:
 		hint := "set " + bgpAt + ".services: builtin, or remove it"
 		if onLink := v.linkInstead(slices.DeleteFunc(v.sharedRanges(ViaBGP), func(r sharedRange) bool { return !r.isPool })); onLink != "" {
@@ -222,6 +223,9 @@ func (v *validator) pool(path string, p netip.Prefix, written, via string) {
 	// slip of the hand, and would be drawn to this cluster whole.
 	const most = 20
 	switch {
+	case p != p.Masked() && via == ViaLink: // the length is probably the subnet's, which the servers use
+		v.errorf(path, use(single(p.Addr()).String(), "")+", or a range of unused addresses in the form FIRST-LAST", "%s has host bits set", p)
+		v.broken[path] = true
 	case p != p.Masked():
 		v.errorf(path, "use "+p.Masked().String(), "%s has host bits set", p)
 	case !isUnicast(p.Addr()) || linkLocal[0].Overlaps(p) || linkLocal[1].Overlaps(p):

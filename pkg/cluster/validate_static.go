@@ -130,6 +130,9 @@ func (v *validator) oneSession(path string, neighbors []StaticNeighbor) {
 
 // someNeighbor checks that there are routers to announce to.
 func (v *validator) someNeighbor(servers []StaticServer) {
+	if !v.viaKnown() {
+		return
+	}
 	families := map[int]bool{}
 	for _, s := range servers {
 		for _, n := range s.BGPNeighbors {

@@ -83,7 +83,7 @@ func initialise(s cli.Streams, dir string, o scaffold.Options) (err error) {
 	if err != nil {
 		return cli.Exit(cli.Usage, err)
 	}
-	c, err := parseGenerated(file.Text, o)
+	c, warnings, err := parseGenerated(file.Text, o)
 	if err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func initialise(s cli.Streams, dir string, o scaffold.Options) (err error) {
 	if err := create(spec, text, 0o644); err != nil {
 		return errors.Join(err, os.Remove(key), os.Remove(inviteKey))
 	}
-	for _, warning := range file.Warnings {
+	for _, warning := range append(file.Warnings, warnings...) {
 		fmt.Fprintf(s.Err, "userdata init: warning: %s\n", warning)
 	}
 	_, err = fmt.Fprintf(s.Out, `wrote %s: %s
@@ -116,20 +116,24 @@ wrote %s: the signing key for invitations; keep it private
 }
 
 // parseGenerated validates a generated file, and attributes an error to the argument that caused it.
-func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
+// The warnings are those about --vip, because the endpoint cannot be changed later.
+func parseGenerated(text []byte, o scaffold.Options) (c cluster.Cluster, warnings []string, err error) {
 	c, problems := cluster.Parse("cluster.yaml", text)
 	badName := cli.Exit(cli.Usage, fmt.Errorf("%q is not a valid cluster name: use at most 63 lower-case letters, digits and hyphens, such as k8s-bgp", o.Name))
 	if c.Metadata.Name != o.Name || o.Name == "" {
-		return c, badName
+		return c, nil, badName
 	}
 	for _, p := range problems {
 		if p.Severity != cluster.SeverityError {
+			if len(o.VIPs) > 0 && strings.HasPrefix(p.Path, "spec.network.elasticIPs") {
+				warnings = append(warnings, fmt.Sprintf("--vip: %s (%s)", p.Message, p.Hint))
+			}
 			continue
 		}
 		cause, code, hint := p.Path, cli.Usage, p.Hint
 		switch {
 		case p.Path == "metadata.name":
-			return c, badName
+			return c, nil, badName
 		case strings.HasPrefix(p.Path, "spec.servers."):
 			cause = fmt.Sprintf("--servers %d --control-planes %d", c.Spec.Servers.Expect, c.Spec.Servers.ControlPlanes)
 		case len(o.VIPs) > 0 && (strings.HasPrefix(p.Path, "spec.kubernetes.endpoint") || strings.HasPrefix(p.Path, "spec.network.elasticIPs")):
@@ -150,9 +154,9 @@ func parseGenerated(text []byte, o scaffold.Options) (cluster.Cluster, error) {
 				hint = "add such an address to the inventory, or omit the --pool in that address family"
 			}
 		}
-		return c, cli.Exit(code, fmt.Errorf("%s: %s (%s)", cause, p.Message, hint))
+		return c, nil, cli.Exit(code, fmt.Errorf("%s: %s (%s)", cause, p.Message, hint))
 	}
-	return c, nil
+	return c, warnings, nil
 }
 
 // inventoryRow names the row from which a path in spec.static was generated.
@@ -186,6 +190,11 @@ func nextSteps(dir string, o scaffold.Options, spec cluster.Spec) string {
 	var text strings.Builder
 	if o.Platform == "" && spec.Platform == cluster.PlatformPacket {
 		text.WriteString("The file describes a rack with Packet metadata and BGP. For other sites, use --inventory or --platform.\n")
+	} else if o.Servers == 0 && o.Inventory == nil {
+		fmt.Fprintf(&text, "The file assumes %d servers. If you have another number, set spec.servers.expect (--servers), or the cluster may not form.\n", spec.Servers.Expect)
+	}
+	if a, _ := spec.Kubernetes.Endpoint.Addr(); spec.Kubernetes.Endpoint.External && a.IsPrivate() {
+		text.WriteString("Your load balancer must provide the endpoint. For an address that muster moves between the control planes, use --vip instead of --endpoint.\n")
 	}
 	if spec.Kubernetes.Endpoint.Local && spec.Servers.ControlPlanes > 1 && spec.Network.NodeAddress != cluster.AddressPublic {
 		text.WriteString("The endpoint is a cluster-local name. To give clients outside the cluster one address that fails over, use --vip; see docs/network.md.\n")

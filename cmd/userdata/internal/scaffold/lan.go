@@ -59,7 +59,7 @@ func ParseRange(text string) (Range, error) {
 	text = strings.TrimSpace(text)
 	if p, err := netip.ParsePrefix(text); err == nil {
 		if p != p.Masked() {
-			return Range{}, fmt.Errorf("has host bits set; use %s, or the form FIRST-LAST", p.Masked())
+			return Range{}, fmt.Errorf("has host bits set; use the form FIRST-LAST, or %s if no host uses that range", p.Masked())
 		}
 		text = Ranges([]netip.Prefix{p})[0].String()
 	}
@@ -67,8 +67,12 @@ func ParseRange(text string) (Range, error) {
 	if !isRange {
 		to = from
 	}
-	first, _ := netip.ParseAddr(strings.TrimSpace(from))
-	last, _ := netip.ParseAddr(strings.TrimSpace(to))
+	from, to = strings.TrimSpace(from), strings.TrimSpace(to)
+	if !strings.ContainsAny(to, ".:") { // 10.0.0.200-220, as in the cluster file
+		to = from[:strings.LastIndexByte(from, '.')+1] + to
+	}
+	first, _ := netip.ParseAddr(from)
+	last, _ := netip.ParseAddr(to)
 	r := Range{first.Unmap(), last.Unmap()}
 	switch {
 	case !first.IsGlobalUnicast() || !last.IsGlobalUnicast() || first.Zone()+last.Zone() != "" || r.First.Is4() != r.Last.Is4():
@@ -107,14 +111,14 @@ func (s *site) checkLink() error {
 		return "--pool " + ranges[i].String()
 	}
 	for i, r := range ranges {
+		if err := s.checkAgainstInventory(r); err != nil {
+			return fmt.Errorf("%s %w", flag(i), err)
+		}
 		switch j := slices.IndexFunc(ranges[:i], r.overlaps); {
 		case j >= 0 && j < len(s.VIPs) && i >= len(s.VIPs):
 			return fmt.Errorf("%s is inside %s, so a Service could be assigned the API server's address; choose an address outside the pool", flag(j), flag(i))
 		case j >= 0:
 			return fmt.Errorf("%s overlaps %s; specify each address once", flag(i), flag(j))
-		}
-		if err := s.checkAgainstInventory(r); err != nil {
-			return fmt.Errorf("%s %w", flag(i), err)
 		}
 	}
 	return nil

@@ -88,7 +88,7 @@ func (b *backend) forward(ctx context.Context, client *net.TCPConn) bool {
 		return false
 	}
 	server := conn.(*net.TCPConn)
-	defer server.Close()
+	defer server.Close() //nolint:errcheck // the copy has already reported any error
 	b.change(func() { b.conns[client] = server })
 	defer b.change(func() { delete(b.conns, client) })
 	select {

@@ -124,7 +124,7 @@ func (p *pool) serve(ctx context.Context, l net.Listener) error {
 
 // forward connects a client to the first healthy backend that accepts, or else to any that accepts.
 func (p *pool) forward(ctx context.Context, client *net.TCPConn) {
-	defer client.Close()
+	defer client.Close() //nolint:errcheck // the copy has already reported any error
 	var unhealthy []*backend
 	for _, b := range p.ordered() {
 		if !b.check(localendpoint.ProbeFresh).Healthy() {

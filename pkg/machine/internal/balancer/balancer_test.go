@@ -126,7 +126,7 @@ func (r *rack) passes(from, to net.Conn) {
 
 func (r *rack) isReset(c net.Conn) {
 	r.t.Helper()
-	if _, err := c.Read(make([]byte, 1)); err == nil || err == io.EOF || os.IsTimeout(err) {
+	if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, io.EOF) || os.IsTimeout(err) {
 		r.t.Errorf("read returned %v, want a reset", err)
 	}
 }
@@ -164,7 +164,7 @@ func TestFailedDialTriesNextBackend(t *testing.T) {
 	r.connect(1)
 	r.servers[1].Close()
 	r.servers[2].Close()
-	if _, err := r.dial().Read(make([]byte, 1)); err != io.EOF {
+	if _, err := r.dial().Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("with no backend left, read returned %v", err)
 	}
 }

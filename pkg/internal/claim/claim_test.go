@@ -128,6 +128,30 @@ func TestFailoverTimes(t *testing.T) {
 	}
 }
 
+func TestServerThatCannotSendTakesNothing(t *testing.T) {
+	for negotiation := time.Second; negotiation < 6*time.Second; negotiation += 70 * ms {
+		w, first := heldByFirst(t, uint64(negotiation), 2, 3)
+		returning := w.servers[1]
+		returning.m.SetLink(returning.MAC, false, w.now)
+		returning.m.SetLink(returning.MAC, true, w.now)
+		returning.negotiating, returning.wake = true, w.now
+		w.run(negotiation)
+		returning.negotiating = false
+		if w.run(5 * time.Second); w.takes > 0 {
+			t.Fatalf("%d addresses were taken after a negotiation of %v", w.takes, negotiation)
+		}
+
+		// Without a holder, the server takes the addresses once it can send.
+		w.powerOff(first)
+		returning.negotiating = true
+		w.run(negotiation)
+		returning.negotiating = false
+		if w.run(2 * time.Second); w.takes != len(w.wants) {
+			t.Fatalf("%d addresses were taken from a silent holder after a negotiation of %v", w.takes, negotiation)
+		}
+	}
+}
+
 func TestTwentyAddressesMoveAsFastAsPacingAllows(t *testing.T) {
 	for seed := range uint64(5) {
 		w, first := heldByFirst(t, seed, 2, 20)

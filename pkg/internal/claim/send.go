@@ -168,6 +168,15 @@ func (m *Machine) pace(now time.Time) {
 	}
 }
 
+// Unsent reports a packet that the kernel could not send. An unsent probe proves nothing: a bond has a
+// carrier while LACP is still negotiating, and passes no traffic until then. The pause is longer than
+// outbid, so that other servers get their turn.
+func (m *Machine) Unsent(p Packet, now time.Time) {
+	if a := m.byAddr[p.Addr]; a != nil && a.attempt != nil {
+		a.attempt, a.quiet = nil, now.Add(silence)
+	}
+}
+
 // beatNow reports a change of this server's state in the next Tick.
 func (m *Machine) beatNow(now time.Time) { m.beatAt, m.urgent = now, true }
 

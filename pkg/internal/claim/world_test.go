@@ -41,6 +41,7 @@ type server struct {
 	frozen, fit  bool
 	yielding     bool
 	side         int
+	negotiating  bool // like a bond before LACP has finished: it has a carrier, but sending fails
 	wake         time.Time
 	inbox        []delivery
 	kernel       map[netip.Addr]time.Time // when each address expires
@@ -124,7 +125,7 @@ func (w *world) send(d delivery) {
 
 func (w *world) broadcast(from *server, d delivery) {
 	for _, d.to = range w.servers {
-		if d.to != from && d.to.side == from.side {
+		if d.to != from && d.to.side == from.side && !from.negotiating && !d.to.negotiating {
 			w.send(d)
 		}
 	}
@@ -216,6 +217,10 @@ func (w *world) tick(s *server) {
 		}
 	}
 	for _, p := range out.Packets {
+		if s.negotiating {
+			s.m.Unsent(p, w.now)
+			continue
+		}
 		w.broadcast(s, delivery{from: s, mac: s.MAC, addr: p.Addr, probe: p.Kind == Probe, mark: p.Mark})
 		if mac, ok := w.foreign[p.Addr]; ok && p.Kind == Probe {
 			w.send(delivery{to: s, mac: mac, addr: p.Addr})

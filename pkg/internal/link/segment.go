@@ -203,8 +203,8 @@ func (s *segment) apply(out claim.Output) (failed map[netip.Addr]error) {
 		}
 	}
 	for _, p := range out.Packets {
-		if failed[p.Addr] == nil {
-			s.send(packetFrame(s.iface.mac, p))
+		if failed[p.Addr] == nil && !s.send(packetFrame(s.iface.mac, p)) {
+			s.machine.Unsent(p, time.Now())
 		}
 	}
 	for _, addr := range out.Remove {
@@ -253,11 +253,12 @@ func (s *segment) renew(out claim.Output) map[netip.Addr]error {
 	return failed
 }
 
-func (s *segment) send(frame []byte, err error) {
+func (s *segment) send(frame []byte, err error) (sent bool) {
 	if err == nil {
 		err = unix.Sendto(s.neighbours.fd, frame, 0, s.linkAddress())
 	}
 	s.warn("cannot send an ARP or neighbour discovery packet", err)
+	return err == nil
 }
 
 // warn logs an error, at most once a minute for each problem.

@@ -167,8 +167,8 @@ sleep 60 & kill $!; wait $! 2>/dev/null; echo "child: $?"`
 )
 
 // stockServer returns a server with a new copy of the disk from stock.sh, which is cached until
-// the script changes.
-func stockServer(t *testing.T, r *rack) *server {
+// the script changes. kernelArgs are added to the kernel's command line.
+func stockServer(t *testing.T, r *rack, kernelArgs ...string) *server {
 	began := time.Now()
 	dir := filepath.Join(r.cache, fmt.Sprintf("qemu-stock-%.6x", sha256.Sum256([]byte(run(t, "cat", "stock.sh")))))
 	if _, err := os.Stat(dir); err != nil {
@@ -182,7 +182,7 @@ func stockServer(t *testing.T, r *rack) *server {
 	run(t, "cp", "--sparse=always", dir+"/disk.raw", file)
 	t.Logf("the disk is ready after %.0f s", time.Since(began).Seconds())
 	return &server{rack: r, name: "stock", user: "debian", host: 12, board: 12, more: append(disk(file, "raw"),
-		"-kernel", dir+"/vmlinuz", "-initrd", dir+"/initrd.img", "-append", "root=/dev/vda ro console=ttyS0 "+emulationArgs)}
+		"-kernel", dir+"/vmlinuz", "-initrd", dir+"/initrd.img", "-append", strings.Join(append([]string{"root=/dev/vda ro console=ttyS0", emulationArgs}, kernelArgs...), " "))}
 }
 
 // cdrom returns the arguments for an ISO image in a CD drive, as a BMC's virtual media provide it.
@@ -192,16 +192,21 @@ func cdrom(file string) []string {
 
 // deployWeb creates a Service as a user would. No registry has its image, so the test imports it.
 func (s *server) deployWeb(t *testing.T, o images.Options) {
-	archives, err := images.Archives(t.Context(), o)
-	must(t, err)
-	i := slices.IndexFunc(archives, func(file string) bool { return strings.HasPrefix(filepath.Base(file), "web_") })
-	if i < 0 {
-		t.Fatalf("no archive of %s in %q", images.WebImage, archives)
-	}
-	run(t, "cp", archives[i], s.dir+"/web.tar")
+	run(t, "cp", archive(t, o, "web_"), s.dir+"/web.tar")
 	write(t, s.dir+"/web.yaml", stockService)
 	s.sh(t, "curl -fsS http://"+router+"/web.tar | ctr -n k8s.io images import --local -")
 	s.says(t, "the Service is created", kubectl+"apply -f http://"+router+"/web.yaml", "service/web ")
+}
+
+// archive returns the archive of a container image of the test servers, by the start of its name.
+func archive(t *testing.T, o images.Options, prefix string) string {
+	archives, err := images.Archives(t.Context(), o)
+	must(t, err)
+	i := slices.IndexFunc(archives, func(file string) bool { return strings.HasPrefix(filepath.Base(file), prefix) })
+	if i < 0 {
+		t.Fatalf("no archive starts with %s in %q", prefix, archives)
+	}
+	return archives[i]
 }
 
 // dial connects to a TCP port of the stock server from one of the router's addresses.

@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e check-large crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e check-large crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root network preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -175,14 +175,14 @@ bin/bootstrap-race: go sysroot
 	$(DQLITE)
 	go build -race -trimpath -buildvcs=$(VCS) -tags "$$GO_TAGS grpcnotrace nethttpomithttp2" -ldflags "$$GO_LDFLAGS" -o $@ ./cmd/bootstrap 2>&1 | $(UNWARN) >&2
 
-demo: preflight build ## form 3 control planes and 2 workers and leave them running
+demo: network preflight build ## form 3 control planes and 2 workers and leave them running (NETWORK=lan: on one switch, without BGP)
 	test/need.sh e2e
-	$(GO_RUN) ./test/demo
+	$(GO_RUN) ./test/demo --network "$(NETWORK)"
 
 demo-down: root ## stop the demo and clean up
 	$(GO_RUN) ./test/demo --down
 
-disaster: root ## power off two demo control planes and print the recovery steps; run again to power them on
+disaster: root ## power off two demo control planes and print the recovery steps; run again to power them on (on the LAN, the first run moves the API endpoint)
 	$(GO_RUN) ./test/demo --disaster
 
 shell: root ## open a shell on a demo control plane (NAME=node3: on that server)
@@ -191,9 +191,9 @@ shell: root ## open a shell on a demo control plane (NAME=node3: on that server)
 lab: go ## serve metadata to lab servers: make lab INVENTORY=lab.yaml LISTEN=10.99.14.1:80
 	$(GO_RUN) ./test/labmetadata --inventory "$(or $(INVENTORY),lab.yaml)" --listen "$(or $(LISTEN),:80)" $(if $(FILES),--files "$(FILES)")
 
-bench: preflight build ## run the benchmarks and compare the results with the budgets (CASE=size|fence|link|formation|bare: one case; PAIRS=1; BASELINE=FILE: another agent for the fence)
+bench: network preflight build ## run the benchmarks and compare the results with the budgets (CASE=size|fence|link|formation|bare: one case; PAIRS=1; NETWORK=lan: formation without BGP; BASELINE=FILE: another agent for the fence)
 	test/need.sh bench
-	$(GO_RUN) ./test/bench --case "$(CASE)" --pairs "$(or $(PAIRS),5)" --baseline "$(BASELINE)"
+	$(GO_RUN) ./test/bench --case "$(CASE)" --network "$(NETWORK)" --pairs "$(or $(PAIRS),5)" --baseline "$(BASELINE)"
 
 bench-gossip: go ## benchmark the roll call with 1,000 servers in virtual time and 100 processes in namespaces (requires root; 8 minutes)
 	test/need.sh test
@@ -236,6 +236,12 @@ preflight: go
 		exit 69
 	fi
 	test/preflight.sh "$(MAKECMDGOALS)" $(MUSTER_CACHE)
+
+# Checked here too, so that a typing mistake is reported before the build.
+network:
+	case "$(NETWORK)" in "" | bgp | lan) exit ;; esac
+	echo 'make: unknown network "$(NETWORK)"; use NETWORK=bgp for a rack with BGP routers (the default), or NETWORK=lan for servers on one switch' >&2
+	exit 64
 
 root:
 	if [ $$(id -u) != 0 ]; then

@@ -104,6 +104,7 @@ type formed struct {
 type contender struct {
 	name     string
 	scripted bool // has no load balancer
+	network  rig.Network
 	image    rig.Image
 	timeout  time.Duration
 	add      func(context.Context, *rig.Rig) error         // adds the servers
@@ -118,7 +119,7 @@ func (b *bench) cluster(ctx context.Context, c contender) (f formed, err error) 
 	if err := rig.Destroy(ctx, b.dir, nil); err != nil {
 		return f, err
 	}
-	r, err := rig.New(ctx, rig.Options{Name: "bench", Dir: b.dir, Image: c.image, Tools: b.image.Lower})
+	r, err := rig.New(ctx, rig.Options{Name: "bench", Dir: b.dir, Image: c.image, Network: c.network, Tools: b.image.Lower})
 	if err != nil {
 		return f, err
 	}
@@ -145,7 +146,7 @@ func (b *bench) cluster(ctx context.Context, c contender) (f formed, err error) 
 		if err := again(forming, func() error { return firstService(forming, r, c.scripted) }); err != nil {
 			return err
 		}
-		first, err := visit.FirstAnswer(forming, r, netip.AddrPortFrom(firstAddress, visit.Port))
+		first, err := visit.FirstAnswer(forming, r, netip.AddrPortFrom(firstAddress(r), visit.Port))
 		f.served = first.At().Sub(f.start)
 		return err
 	})
@@ -163,7 +164,7 @@ func (b *bench) cluster(ctx context.Context, c contender) (f formed, err error) 
 }
 
 // firstAddress is that of the first Service, on both sides.
-var firstAddress = rig.ServicePool.Addr()
+func firstAddress(r *rig.Rig) netip.Addr { return r.Network().Pools()[0].Addr() }
 
 // firstService makes pods and their Service. The script has no load balancer to wait for: the
 // address is written by hand, and the router has a route for it to the last server.
@@ -171,11 +172,11 @@ func firstService(ctx context.Context, r *rig.Rig, byHand bool) error {
 	if err := visit.Create(ctx, r, "web"); err != nil || !byHand {
 		return err
 	}
-	if _, err := r.Kubectl(ctx, "patch", "service", "web", "--subresource=status", "-p", fmt.Sprintf(`{"status": {"loadBalancer": {"ingress": [{"ip": "%s"}]}}}`, firstAddress)); err != nil {
+	if _, err := r.Kubectl(ctx, "patch", "service", "web", "--subresource=status", "-p", fmt.Sprintf(`{"status": {"loadBalancer": {"ingress": [{"ip": "%s"}]}}}`, firstAddress(r))); err != nil {
 		return err
 	}
 	servers := r.Servers()
-	_, err := r.ToR().Exec(ctx, "ip", "route", "replace", firstAddress.String(), "via", servers[len(servers)-1].Addr.String())
+	_, err := r.ToR().Exec(ctx, "ip", "route", "replace", firstAddress(r).String(), "via", servers[len(servers)-1].Addr.String())
 	return err
 }
 

@@ -4,11 +4,13 @@
 //	make bench                                    # all cases
 //	make bench CASE=bare PAIRS=1                  # one pair of one case
 //	make bench CASE=link                          # layer-2 failover, compared with keepalived and MetalLB
+//	make bench CASE=formation NETWORK=lan         # idle CPU and memory on the LAN
 //	make bench CASE=fence BASELINE=old/bootstrap  # the fence, compared with another agent
 package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -17,6 +19,7 @@ import (
 	"syscall"
 
 	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/test/rig"
 )
 
 func main() {
@@ -50,6 +53,7 @@ func run(ctx context.Context) (missed int, err error) {
 	flag.StringVar(&b.userdata, "userdata", "bin/userdata", "the generator")
 	flag.StringVar(&b.baseline, "baseline", "", "another agent to measure in the fence case too; its userdata must be in the same directory")
 	only := flag.String("case", "", "the only case to run: size, fence, link, formation or bare (default: all)")
+	networkName := flag.String("network", "bgp", "the network of the formation case: bgp or lan")
 	fenceOnly := flag.Bool("fence", false, "the same as --case fence")
 	flag.IntVar(&b.formations, "formations", 20, "how many light clusters to form for a median; 0 leaves the fence out")
 	flag.Parse()
@@ -59,11 +63,22 @@ func run(ctx context.Context) (missed int, err error) {
 	if *fenceOnly {
 		*only = "fence"
 	}
+	network, err := rig.ParseNetwork(*networkName)
+	if err != nil {
+		return 0, err
+	}
+	formation := b.formation
+	if network == rig.LAN {
+		if *only != "formation" {
+			return 0, errors.New("NETWORK=lan applies only to the formation case; add CASE=formation")
+		}
+		formation = b.lan
+	}
 	cases := []struct {
 		name       string
 		needsImage bool
 		measure    func(context.Context) ([]result, error)
-	}{{"size", false, b.binary}, {"fence", false, b.fence}, {"link", false, b.link}, {"formation", true, b.formation}, {"bare", true, b.bare}}
+	}{{"size", false, b.binary}, {"fence", false, b.fence}, {"link", false, b.link}, {"formation", true, formation}, {"bare", true, b.bare}}
 	if b.cache, err = images.DefaultCache(b.cache); err != nil {
 		return 0, err
 	}

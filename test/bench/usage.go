@@ -14,24 +14,31 @@ import (
 // taken.
 const idle = 30 * time.Second
 
-// usage measures what agent, directory and speaker take on a formed cluster.
+// usage measures what muster's processes take on a formed cluster: the agent, the directory, the
+// speaker, muster-link.service and the balancer of a local endpoint, where they run.
 func (b *bench) usage(ctx context.Context, r *rig.Rig) ([]result, error) {
 	type kind struct {
 		name              string
 		server            string
 		private, pss, cpu float64 // budgets
 	}
-	kinds := []kind{{"control plane", "cp1", 35, 50, 1}}
-	if b.workers > 0 {
-		kinds = append(kinds, kind{"worker", "w1", 25, 35, 0.5})
-	}
 	// What starts after the last node is Ready (CoreDNS, caches) is not idleness.
 	if err := wait(ctx, idle); err != nil {
 		return nil, err
 	}
+	controlPlane, worker, err := busiest(r)
+	if err != nil {
+		return nil, err
+	}
+	kinds := []kind{{"control plane", controlPlane, 35, 50, 1}}
+	if b.workers > 0 {
+		kinds = append(kinds, kind{"worker", worker, 25, 35, 0.5})
+	}
 	before := make([]sample, len(kinds))
 	for i, k := range kinds {
-		var err error
+		if err := showProcesses(ctx, r, k.server); err != nil {
+			return nil, err
+		}
 		if before[i], err = take(ctx, r, k.server); err != nil {
 			return nil, err
 		}

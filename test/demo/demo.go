@@ -24,9 +24,9 @@ func demo(ctx context.Context, o options) error {
 	if err := rig.Destroy(ctx, o.dir, nil); err != nil {
 		return fmt.Errorf("removing the previous demo: %w", err)
 	}
-	r, err := rig.New(ctx, rig.Options{Name: o.name, Dir: o.dir, Image: rig.Image(image)})
+	r, err := rig.New(ctx, rig.Options{Name: o.name, Dir: o.dir, Image: rig.Image(image), Network: o.network})
 	if err != nil {
-		return fmt.Errorf("starting the routers and the metadata service: %w", err)
+		return fmt.Errorf("starting the network: %w", err)
 	}
 	data, err := userData(ctx, o)
 	if err != nil {
@@ -72,22 +72,41 @@ func serve(ctx context.Context, r *rig.Rig, powerOn time.Time) (string, error) {
 	return "http://" + e.Address.String(), nil
 }
 
-// invite says how to look around and how to stop.
-func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
+// writeKubectl writes a wrapper that uses the admin.conf of a running control plane.
+func writeKubectl(r *rig.Rig) error {
 	argv, err := r.KubectlCommand()
 	if err != nil {
 		return err
 	}
-	kubectl := filepath.Join(o.dir, "kubectl")
 	script := "#!/bin/sh\n# Runs kubectl in the routers' network namespace, using the Elastic IP.\nexec " + strings.Join(argv, " ") + " \"$@\"\n"
-	if err := os.WriteFile(kubectl, []byte(script), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(r.Dir(), "kubectl"), []byte(script), 0o755); err != nil {
 		return fmt.Errorf("writing the kubectl wrapper: %w", err)
+	}
+	return nil
+}
+
+// showEndpoint says which servers receive the traffic for the API endpoint.
+func showEndpoint(ctx context.Context, r *rig.Rig) error {
+	if r.Network() == rig.LAN {
+		s, err := holder(ctx, r)
+		if err == nil {
+			fmt.Printf("%s (%s) holds the API endpoint %s.\n\n", s.Name, s.MAC, rig.LANEndpoint)
+		}
+		return err
 	}
 	hops, err := r.ToR().NextHops(ctx, netip.PrefixFrom(rig.ElasticIP, 32))
 	if err != nil {
 		return err
 	}
 	fmt.Printf("The routers forward traffic for the API endpoint %s to %v.\n\n", rig.ElasticIP, hops)
+	return nil
+}
+
+// invite says how to look around and how to stop.
+func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
+	if err := errors.Join(writeKubectl(r), showEndpoint(ctx, r)); err != nil {
+		return err
+	}
 	for _, command := range []string{"get nodes", "get pods -A", "get services"} {
 		out, err := r.Kubectl(ctx, strings.Fields(command)...)
 		if err != nil {
@@ -103,16 +122,20 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 	if err := keepPictures(ctx, r, o); err != nil {
 		return err
 	}
+	disaster := "Simulate a control plane failure and restore the cluster"
+	if r.Network() == rig.LAN {
+		disaster = "Power off the holder of the API endpoint and watch the address move"
+	}
 	fmt.Printf(`Explore the cluster:
   %s get pods -A
   make shell        open a root shell on a control plane (or add NAME=node1), then run bootstrap status
 View the report and the timeline:
   %s, timeline.svg
-Simulate a control plane failure and restore the cluster:
+%s:
   make disaster
 Stop the demo:
   make demo-down
-`, kubectl, filepath.Join(o.dir, "report.html"))
+`, filepath.Join(o.dir, "kubectl"), filepath.Join(o.dir, "report.html"), disaster)
 	return nil
 }
 

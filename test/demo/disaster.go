@@ -9,14 +9,19 @@ import (
 	"github.com/mustermetal/muster/test/rig"
 )
 
-// disaster leaves the demo with one control plane, or powers the others on again.
+// disaster leaves the demo with one control plane, or powers the others on again. On the LAN, the
+// first run powers off only the holder of the API endpoint.
 func disaster(ctx context.Context, dir string) error {
 	r, err := open(dir)
 	if err != nil {
 		return err
 	}
 	planes, _, off := byRole(r)
-	if len(off) > 0 {
+	lan := r.Network() == rig.LAN && len(planes) > 1
+	if lan && len(off) == 0 {
+		return moveEndpoint(ctx, r)
+	}
+	if afterMove := lan && len(off) == 1; len(off) > 0 && !afterMove {
 		if err := boot(ctx, off); err != nil {
 			return err
 		}
@@ -32,6 +37,9 @@ func disaster(ctx context.Context, dir string) error {
 			return err
 		}
 	}
+	if err := writeKubectl(r); err != nil {
+		return err
+	}
 	fmt.Printf(`Powered off %s. The Kubernetes API is unavailable, but the web server is still responding.
 To restore the cluster as if these servers were permanently lost, run:
   make shell NAME=%s
@@ -41,7 +49,7 @@ To restore the cluster as if these servers were permanently lost, run:
   kubectl get nodes
   exit
 Then run make disaster again to power them on. They will detect the restore and rejoin the cluster.
-`, names(lost, " and "), planes[0].Name, names(lost, ","))
+`, names(lost, " and "), planes[0].Name, names(append(off, lost...), ","))
 	return nil
 }
 

@@ -1,7 +1,7 @@
 // Command demo boots test servers with the cluster file that userdata init writes,
 // shows how far each is until all nodes are Ready, and leaves it running.
 //
-//	go run ./test/demo [--control-planes 3] [--workers 2]
+//	go run ./test/demo [--control-planes 3] [--workers 2] [--network lan]
 //	go run ./test/demo --shell cp1
 //	go run ./test/demo --disaster
 //	go run ./test/demo --down
@@ -39,6 +39,7 @@ type options struct {
 	name, cache, dir       string
 	agent, userdata        string
 	deadline               time.Duration
+	network                rig.Network
 }
 
 func (o options) servers() int { return o.controlPlanes + o.workers }
@@ -53,11 +54,15 @@ func run(ctx context.Context) error {
 	flag.StringVar(&o.agent, "agent", "bin/bootstrap", "path to the bootstrap binary")
 	flag.StringVar(&o.userdata, "userdata", "bin/userdata", "path to the userdata binary")
 	flag.DurationVar(&o.deadline, "deadline", 20*time.Minute, "how long to wait for all nodes to be Ready")
+	network := flag.String("network", "bgp", "the network between the servers: bgp (a rack with BGP routers) or lan (one switch)")
 	down := flag.Bool("down", false, "stop the demo and remove its servers")
-	lose := flag.Bool("disaster", false, "power off all but one control plane, or power them on again")
+	lose := flag.Bool("disaster", false, "power off all but one control plane, or power them on again; on the LAN, first power off the holder of the API endpoint")
 	shell := flag.String("shell", "", "open a shell on this `server` (a name, cp1 for the first control plane, or any), or run the remaining arguments on it")
 	flag.Parse()
 	var err error
+	if o.network, err = rig.ParseNetwork(*network); err != nil {
+		return err
+	}
 	if o.cache, err = images.DefaultCache(o.cache); err != nil {
 		return err
 	}

@@ -12,12 +12,23 @@ import (
 
 // addServers adds identical servers: they elect the control planes themselves.
 func addServers(r *rig.Rig, n int, userData []byte) error {
-	for i := range n {
-		if _, err := r.Add(rig.ServerOptions{Name: fmt.Sprintf("node%d", i+1), UserData: userData, NoPods: true}); err != nil {
+	o := rig.ServerOptions{UserData: userData, NoPods: true}
+	if r.Network() == rig.LAN {
+		o.Platform = rig.Static // an office has no metadata service
+	}
+	for _, o.Name = range serverNames(n) {
+		if _, err := r.Add(o); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func serverNames(n int) (names []string) {
+	for i := range n {
+		names = append(names, fmt.Sprintf("node%d", i+1))
+	}
+	return names
 }
 
 func boot(ctx context.Context, servers []*rig.Server) error {

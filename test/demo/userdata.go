@@ -39,10 +39,19 @@ func userData(ctx context.Context, o options) ([]byte, error) {
 		return nil
 	}
 	fmt.Printf("\n$ cd %s\n", o.dir)
-	if err := userdata("init", "demo", "--servers", strconv.Itoa(o.servers()), "--control-planes", strconv.Itoa(o.controlPlanes)); err != nil {
+	site := []string{"--servers", strconv.Itoa(o.servers())}
+	if o.network == rig.LAN {
+		inventory := rig.LANInventory(serverNames(o.servers()))
+		if err := os.WriteFile(filepath.Join(o.dir, "servers.csv"), inventory, 0o644); err != nil {
+			return nil, err
+		}
+		fmt.Printf("\n$ cat servers.csv\n%s", inventory)
+		site = []string{"--inventory", "servers.csv", "--vip", rig.LANEndpoint.String(), "--pool", rig.LANPoolRange}
+	}
+	if err := userdata(slices.Concat([]string{"init", "demo"}, site, []string{"--control-planes", strconv.Itoa(o.controlPlanes)})...); err != nil {
 		return nil, err
 	}
-	if err := edit(filepath.Join(o.dir, "cluster.yaml"), o.servers()); err != nil {
+	if err := edit(filepath.Join(o.dir, "cluster.yaml"), o); err != nil {
 		return nil, err
 	}
 	for _, command := range []string{"check", "render"} {
@@ -66,16 +75,23 @@ func foldWarnings(said string) string {
 }
 
 // edit adapts the cluster file to the rig, and prints the lines that are new.
-func edit(path string, servers int) error {
+func edit(path string, o options) error {
 	before, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}
-	after, err := rig.Adapt(before, servers)
+	var after []byte
+	what := "add the settings that containers need"
+	if o.network == rig.LAN {
+		after, err = rig.ForContainers(before)
+	} else {
+		what = "set the demo's addresses and the settings that containers need"
+		after, err = rig.Adapt(before, o.servers())
+	}
 	if err != nil {
 		return err
 	}
-	fmt.Println("\n$ $EDITOR cluster.yaml   # set the demo's addresses and the settings that containers need")
+	fmt.Println("\n$ $EDITOR cluster.yaml   #", what)
 	old := slices.Collect(strings.Lines(string(before)))
 	for line := range strings.Lines(string(after)) {
 		if !slices.Contains(old, line) && !strings.HasPrefix(strings.TrimSpace(line), "#") {

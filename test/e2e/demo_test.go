@@ -15,35 +15,54 @@ import (
 	"github.com/mustermetal/muster/test/rig"
 )
 
-// TestDemo is CI's formation: make demo, and the restore that make disaster prints.
-func TestDemo(t *testing.T) {
+// demoRun is a formation that test/demo creates and changes.
+type demoRun struct {
+	*formation
+	dir string
+}
+
+func newDemo(t *testing.T) demoRun {
 	testImage(t)
-	dir := filepath.Join(t.TempDir(), "demo")
-	c := &formation{t: t, ctx: limited(t)}
-	demo := func(args ...string) string {
-		t.Helper()
-		return c.run(append([]string{"go", "run", "-trimpath", "../demo", "--name", fmt.Sprintf("e2e%d", os.Getpid()), "--dir", dir,
-			"--agent", binary(t, "bootstrap"), "--userdata", binary(t, "userdata"), "--deadline", "8m"}, args...)...)
-	}
+	d := demoRun{&formation{t: t, ctx: limited(t)}, filepath.Join(t.TempDir(), "demo")}
 	t.Cleanup(func() {
 		var err error
-		if c.rig, err = rig.Open(dir, nil); err == nil && t.Failed() {
-			c.explain(t)
+		if d.rig, err = rig.Open(d.dir, nil); err == nil && t.Failed() {
+			d.explain(t)
 		}
-		if err := rig.Destroy(context.WithoutCancel(c.ctx), dir, nil); err != nil {
+		if err := rig.Destroy(context.WithoutCancel(d.ctx), d.dir, nil); err != nil {
 			t.Error(err)
 		}
 	})
-	// The demo changes the rig from another process. Control planes come first, as in form.
-	reopen := func() {
-		var err error
-		c.rig, err = rig.Open(dir, nil)
-		c.must(err)
-		for i, s := range c.servers {
-			c.servers[i], err = c.rig.Server(s.Name)
-			c.must(err)
-		}
+	return d
+}
+
+// demo runs test/demo and returns its output.
+func (d demoRun) demo(args ...string) string {
+	d.t.Helper()
+	return d.run(append([]string{"go", "run", "-trimpath", "../demo", "--name", fmt.Sprintf("e2e%d", os.Getpid()), "--dir", d.dir,
+		"--agent", binary(d.t, "bootstrap"), "--userdata", binary(d.t, "userdata"), "--deadline", "8m"}, args...)...)
+}
+
+// reopen reads the rig again after the demo has changed it. Control planes come first, as in form.
+func (d demoRun) reopen() {
+	var err error
+	d.rig, err = rig.Open(d.dir, nil)
+	d.must(err)
+	for i, s := range d.servers {
+		d.servers[i] = d.named(s.Name)
 	}
+	if len(d.servers) > 0 {
+		return
+	}
+	for _, role := range []member.Role{member.ControlPlane, member.Worker} {
+		d.servers = append(d.servers, slices.DeleteFunc(d.rig.Servers(), func(s *rig.Server) bool { return d.status(s).Role != role })...)
+	}
+}
+
+// TestDemo is CI's formation with BGP: make demo, and the restore that make disaster prints.
+func TestDemo(t *testing.T) {
+	d := newDemo(t)
+	c, dir, demo, reopen := d.formation, d.dir, d.demo, d.reopen
 
 	said := demo()
 	t.Log(said)
@@ -55,9 +74,6 @@ func TestDemo(t *testing.T) {
 		t.Errorf("flannel runs on %d of 5 servers", len(pods))
 	}
 	reopen()
-	for _, role := range []member.Role{member.ControlPlane, member.Worker} {
-		c.servers = append(c.servers, slices.DeleteFunc(c.rig.Servers(), func(s *rig.Server) bool { return c.status(s).Role != role })...)
-	}
 	survivor := c.servers[0]
 	c.awaitThree()
 	testEtcd(t, c, 3)

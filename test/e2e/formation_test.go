@@ -43,8 +43,9 @@ type shape struct {
 	// servers that fetch the agent.
 	programs string
 	// public gives every server a public address.
-	public bool
-	stack  rig.Stack
+	public  bool
+	stack   rig.Stack
+	network rig.Network
 	// platform and platforms are as in rig.Cluster.
 	platform  string
 	platforms []string
@@ -97,7 +98,7 @@ func form(t *testing.T, s shape) *formation {
 		}
 		spec.AgentSHA256 = fmt.Sprintf("%x", sha256.Sum256(data))
 	}
-	c := begin(t, image)
+	c := beginOn(t, image, s.network)
 	if s.fetch {
 		c.must(os.Link(agent, filepath.Join(c.rig.Files(), "bootstrap")))
 	}
@@ -128,9 +129,14 @@ func limited(t *testing.T) context.Context {
 // begin makes a rig without servers.
 func begin(t *testing.T, image rig.Image) *formation {
 	t.Helper()
+	return beginOn(t, image, rig.Routed)
+}
+
+func beginOn(t *testing.T, image rig.Image, network rig.Network) *formation {
+	t.Helper()
 	ctx := limited(t)
 	dir := filepath.Join(t.TempDir(), "rig")
-	r, err := rig.New(ctx, rig.Options{Name: fmt.Sprintf("e2e%d", os.Getpid()), Dir: dir, Image: image})
+	r, err := rig.New(ctx, rig.Options{Name: fmt.Sprintf("e2e%d", os.Getpid()), Dir: dir, Image: image, Network: network})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,7 +354,7 @@ func (c *formation) explain(t *testing.T) {
 			{"bootstrap", "status"},
 			{"systemctl", "--no-pager", "--failed"},
 			{"kubectl", "--request-timeout=5s", "get", "nodes,pods,services,endpointslices", "-A", "-o", "wide"},
-			{"journalctl", "--no-pager", "-o", "cat", "-n", "60", "-u", "muster", "-u", "muster-fetch", "-u", "kubeadm-init", "-u", "kubeadm-join", "-u", "kubeadm-upgrade", "-u", "kubeadm-restore", "-u", "muster-restore", "-u", "muster-directory", "-u", "muster-announce"},
+			{"journalctl", "--no-pager", "-o", "cat", "-n", "60", "-u", "muster", "-u", "muster-fetch", "-u", "kubeadm-init", "-u", "kubeadm-join", "-u", "kubeadm-upgrade", "-u", "kubeadm-restore", "-u", "muster-restore", "-u", "muster-directory", "-u", "muster-announce", "-u", "muster-link"},
 		} {
 			out, err := s.Exec(ctx, argv...)
 			t.Logf("%s: %s (%v)\n%s", s.Name, strings.Join(argv, " "), err, out)

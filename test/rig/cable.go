@@ -26,6 +26,11 @@ func (s *Server) cable(ctx context.Context, out bool) error {
 	if err := s.configure(cgroups); err != nil {
 		return err
 	}
+	return s.setPort(ctx, out)
+}
+
+// setPort takes the switch port down or up. The server's interface stays up, and loses its carrier.
+func (s *Server) setPort(ctx context.Context, out bool) error {
 	tor, veth := s.rig.torName(), "v-"+s.Name
 	if out {
 		_, err := machine.Output(ctx, "ip", "-n", tor, "link", "set", veth, "down")

@@ -10,6 +10,7 @@ spec:
     url: "{{.MetadataURL}}"
 {{- else if ne .C.Platform "nocloud"}}
   static:
+{{- if not .LAN}}
     - match: {all: true}
       bgpNeighbors:
         - customerAS: {{.ServerAS}}
@@ -17,12 +18,13 @@ spec:
           peerIPs: [{{range $i, $a := .Routers}}{{if $i}}, {{end}}{{$a}}{{end}}]
           multihop: true
           md5: {{.MD5}}
+{{- end}}
 {{- range .Described}}
     - match: {mac: "{{.MAC}}"}
       id: {{.ID}}
       hostname: {{.Name}}
       tags: [{{range .Tags}}"{{.}}"{{end}}]
-      addresses: [{address: {{.Addr}}/31, gateway: {{.Gateway}}}]
+      addresses: [{address: {{(index .Lines 0).Link}}, gateway: {{.Gateway}}}]
 {{- end}}
 {{- end}}
   servers:
@@ -85,12 +87,14 @@ spec:
 {{- if not .C.NoEndpoint}}
     elasticIPs:
 {{- range .ElasticIPs}}
-      - {address: "{{.}}", on: control-planes}
+      - {address: "{{.}}", on: control-planes{{if $.LAN}}, via: link{{end}}}
 {{- end}}
 {{- end}}
 {{- if .C.Services}}
+{{- if not .LAN}}
     bgp: {services: builtin}
-    loadBalancer: {pools: [{name: public, addresses: [{{range $i, $a := .Pool}}{{if $i}}, {{end}}"{{$a}}"{{end}}]}]}
+{{- end}}
+    loadBalancer: {pools: [{name: public, {{if .LAN}}via: link, {{end}}addresses: [{{range $i, $a := .Pool}}{{if $i}}, {{end}}"{{$a}}"{{end}}]}]}
 {{- end}}
 
 {{- define "container spec"}}

@@ -77,6 +77,10 @@ type Cluster struct {
 	// Workloads is spec.servers.workloads; empty: the default.
 	Workloads string
 
+	// Network is the fabric that the file is written for. AddCluster sets it. On the LAN, the
+	// Elastic IPs and the pool have `via: link`.
+	Network Network
+
 	rig string // its name, which ids of servers are made of
 }
 
@@ -97,7 +101,7 @@ func (c Cluster) described() []*Server {
 	for i := range c.Servers {
 		if c.platformOf(i) == Static {
 			name, tags := c.member(i)
-			out = append(out, new(Rig).server(serverState{Name: name, Index: i + 1, ID: serverID(c.rig, name), Tags: tags}))
+			out = append(out, (&Rig{state: state{Network: c.Network}}).server(serverState{Name: name, Index: i + 1, ID: serverID(c.rig, name), Tags: tags}))
 		}
 	}
 	return out
@@ -145,7 +149,7 @@ func ClusterFile(c Cluster) ([]byte, error) {
 		c.ID = hex.EncodeToString(id)
 	}
 	for i := 1; len(c.Discovery) < min(3, c.Servers); i++ {
-		c.Discovery = append(c.Discovery, c.Stack.lines(i)[0].Addr)
+		c.Discovery = append(c.Discovery, c.Network.lines(c.Stack, i)[0].Addr)
 	}
 	var electors []string
 	for i := range c.Electors {
@@ -156,16 +160,16 @@ func ClusterFile(c Cluster) ([]byte, error) {
 		electors = append(electors, hw)
 	}
 	var b strings.Builder
-	pods, services, elastic := c.Stack.ranges()
+	pods, services, elastic := c.Stack.ranges(c.Network)
 	var pool []netip.Prefix
-	for _, p := range []netip.Prefix{ServicePool, ServicePool6} {
+	for _, p := range c.Network.Pools() {
 		if slices.ContainsFunc(elastic, func(e netip.Prefix) bool { return e.Addr().Is4() == p.Addr().Is4() }) {
 			pool = append(pool, p)
 		}
 	}
 	inviter, _ := invitation.Public(inviteKey) // it is a key
 	err := clusterFile.Execute(&b, map[string]any{
-		"C": c, "Inviter": inviter, "Electors": electors, "Described": c.described(), "ServerAS": ServerAS, "RouterAS": RouterAS, "Routers": Routers, "MD5": md5, "MetadataURL": c.Stack.metadataURL(),
+		"C": c, "LAN": c.Network == LAN, "Inviter": inviter, "Electors": electors, "Described": c.described(), "ServerAS": ServerAS, "RouterAS": RouterAS, "Routers": Routers, "MD5": md5, "MetadataURL": c.Stack.metadataURL(),
 		"Endpoint": netip.AddrPortFrom(elastic[0].Addr(), 6443), "ElasticIPs": elastic, "Pods": pods, "Services": services, "Pool": pool, "Discovery": c.Discovery,
 	})
 	if err != nil {
@@ -210,7 +214,7 @@ func (r *Rig) Render(ctx context.Context, userdata string, file []byte, flags ..
 // user-data, and leaves them off. Control planes carry the tag that Eligible asks
 // for.
 func (r *Rig) AddCluster(ctx context.Context, userdata string, c Cluster) ([]*Server, error) {
-	c.rig = r.state.Name
+	c.rig, c.Network = r.state.Name, r.Network()
 	file, err := ClusterFile(c)
 	if err != nil {
 		return nil, err

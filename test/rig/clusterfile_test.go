@@ -30,6 +30,8 @@ func TestClusterFile(t *testing.T) {
 		"nocloud":     {ID: id, Servers: 2, ControlPlanes: 1, Platform: "nocloud"},
 		"kubernetes":  {ID: id, Servers: 2, ControlPlanes: 1, Kubernetes: []string{"encryptSecrets: true", `nodes: [{match: {all: true}, labels: {rack: "7"}}]`}},
 		"services":    {ID: id, Servers: 3, ControlPlanes: 3, Services: true, Workloads: "all"},
+		"LAN":         {ID: id, Servers: 5, ControlPlanes: 3, Network: LAN, Services: true, Stack: DualStack},
+		"LAN, static": {ID: id, Servers: 3, ControlPlanes: 3, Network: LAN, Platform: Static},
 		"one, both":   {ID: id, Servers: 1, ControlPlanes: 1, Services: true, Stack: DualStack, NoEndpoint: true},
 	} {
 		t.Run(name, func(t *testing.T) {

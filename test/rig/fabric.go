@@ -99,13 +99,18 @@ func (r *Rig) torUp(ctx context.Context) error {
 		// SYN may jump to a live hop, which flatters.
 		"net.ipv4.fib_multipath_hash_policy=3", "net.ipv4.fib_multipath_hash_fields=55",
 		"net.ipv6.conf.all.forwarding=1", "net.ipv6.fib_multipath_hash_policy=3", "net.ipv6.fib_multipath_hash_fields=55"))
+	if r.Network() == LAN {
+		commands = append(commands, r.lanCommands()...)
+	}
 	for _, argv := range commands {
 		if _, err := machine.Output(ctx, argv...); err != nil {
 			return fmt.Errorf("top of rack: %w", err)
 		}
 	}
-	if err := r.startBIRD(ctx); err != nil {
-		return err
+	if r.Network() == Routed {
+		if err := r.startBIRD(ctx); err != nil {
+			return err
+		}
 	}
 	return r.startMetadata(ctx)
 }
@@ -169,7 +174,7 @@ func (r *Rig) up(ctx context.Context, name string, p machine.Process, log string
 }
 
 func (r *Rig) torDown(ctx context.Context) error {
-	errs := []error{r.state.BIRD.End(ctx), r.state.Metadata.End(ctx)}
+	errs := []error{r.state.BIRD.End(ctx), r.state.Metadata.End(ctx), r.removeClients(ctx)}
 	if _, err := os.Stat(machine.NetnsPath(r.torName())); err == nil {
 		_, err := machine.Output(ctx, "ip", "netns", "del", r.torName())
 		errs = append(errs, err)

@@ -37,10 +37,16 @@ type Line struct {
 	ElasticIP     netip.Prefix
 	servers       netip.Prefix // what Addr is cut from
 	nodad         []string     // has ip(8) not look for a second owner of an address
+	shared        bool         // all servers are in one subnet
 }
 
 // Link is the address with its length.
-func (l Line) Link() netip.Prefix { return netip.PrefixFrom(l.Addr, l.Addr.BitLen()-1) }
+func (l Line) Link() netip.Prefix {
+	if l.shared {
+		return netip.PrefixFrom(l.Addr, l.servers.Bits())
+	}
+	return netip.PrefixFrom(l.Addr, l.Addr.BitLen()-1)
+}
 
 // family is ip(8)'s word for that of an address.
 func family(a netip.Addr) string {
@@ -81,8 +87,8 @@ func (s Stack) metadataURL() string {
 }
 
 // ranges are those of the cluster file: pods, Services, Elastic IPs.
-func (s Stack) ranges() (pods, services, elastic []netip.Prefix) {
-	for _, l := range s.lines(1) {
+func (s Stack) ranges(n Network) (pods, services, elastic []netip.Prefix) {
+	for _, l := range n.lines(s, 1) {
 		elastic = append(elastic, l.ElasticIP)
 		if l.Addr.Is6() {
 			pods, services = append(pods, PodRange6), append(services, ServiceRange6)
@@ -94,15 +100,18 @@ func (s Stack) ranges() (pods, services, elastic []netip.Prefix) {
 }
 
 // Lines are the families of the server's link, the first family first.
-func (s *Server) Lines() []Line { return s.Stack.lines(s.Index) }
+func (s *Server) Lines() []Line { return s.rig.Network().lines(s.Stack, s.Index) }
 
 // wireLine is what makes one family of the link, after both its ends are there.
 func (s *Server) wireLine(l Line) [][]string {
 	tor, veth := s.rig.torName(), "v-"+s.Name
 	add := func(netns string, a netip.Addr, dev string) []string {
-		return append([]string{"ip", "-n", netns, "addr", "replace", netip.PrefixFrom(a, a.BitLen()-1).String(), "dev", dev}, l.nodad...)
+		return append([]string{"ip", "-n", netns, "addr", "replace", netip.PrefixFrom(a, l.Link().Bits()).String(), "dev", dev}, l.nodad...)
 	}
-	commands := [][]string{add(s.machine(), l.Addr, "eth0"), add(tor, l.Gateway, veth)}
+	commands := [][]string{add(s.machine(), l.Addr, "eth0")}
+	if !l.shared { // the bridge has the gateway's address
+		commands = append(commands, add(tor, l.Gateway, veth))
+	}
 	if s.Pods.IsValid() {
 		commands = append(commands, []string{"ip", "-n", tor, family(l.Addr), "route", "replace", l.Pods.String(), "via", l.Addr.String()})
 	}
@@ -113,6 +122,9 @@ func (s *Server) wireLine(l Line) [][]string {
 func (s *Server) toldFamilies() (addresses []metadata.Address, neighbours []metadata.Neighbor) {
 	for _, l := range s.Lines() {
 		addresses = append(addresses, metadata.Address{Address: l.Link(), Gateway: l.Gateway, Block: l.servers})
+		if len(l.Routers) == 0 {
+			continue
+		}
 		neighbours = append(neighbours, metadata.Neighbor{CustomerAS: ServerAS, CustomerIP: l.Addr, PeerAS: RouterAS, PeerIPs: l.Routers, MD5: md5, Multihop: true})
 	}
 	return addresses, neighbours

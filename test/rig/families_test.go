@@ -48,7 +48,9 @@ func TestLines(t *testing.T) {
 	}
 }
 
-func testLine(ctx context.Context, t *testing.T, r *Rig, s *Server) {
+// wire creates the network of a server without booting it.
+func wire(ctx context.Context, t *testing.T, s *Server) {
+	t.Helper()
 	if err := s.configure(nil); err != nil {
 		t.Fatal(err)
 	}
@@ -65,6 +67,10 @@ func testLine(ctx context.Context, t *testing.T, r *Rig, s *Server) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func testLine(ctx context.Context, t *testing.T, r *Rig, s *Server) {
+	wire(ctx, t, s)
 	t.Cleanup(func() {
 		for _, argv := range s.unwire() {
 			if _, err := machine.Output(context.Background(), argv...); err != nil {

@@ -162,7 +162,11 @@ func (r *Rig) CollectLogs(ctx context.Context, dir string) error {
 		out, err := s.Exec(ctx, "journalctl", "--no-pager", "--output=short-iso-precise")
 		save(s.Name+".journal", []byte(out), err)
 	}
-	for _, log := range []string{"bird.log", "metadata.out"} {
+	logs := []string{"metadata.out"}
+	if r.Network() == Routed {
+		logs = append(logs, "bird.log")
+	}
+	for _, log := range logs {
 		b, err := os.ReadFile(r.torFile(log))
 		save("tor."+log, b, err)
 	}

@@ -1,7 +1,8 @@
 // Package rig makes test servers: systemd-nspawn machines with systemd as PID 1,
 // real cloud-init, containerd, kubelet and kubeadm, each alone in a /31 to a
 // top-of-rack namespace (ToR) where BIRD speaks BGP and a metadata service
-// answers by source address.
+// answers by source address. With the LAN network, the servers share a bridge in
+// that namespace instead, and there is no BIRD.
 //
 // It needs root. Everything it makes hangs on one directory and one name: network
 // namespaces NAME-tor and NAME-SERVER, cgroups muster/NAME-SERVER, mounts and loop
@@ -42,6 +43,8 @@ type Options struct {
 	// the upper layer of an overlay (ext4, xfs, tmpfs; no overlay).
 	Dir   string
 	Image Image
+	// Network is the fabric between the servers.
+	Network Network
 	// Tools are more directories in which to look for usr/local/bin/kubectl, for images without it.
 	Tools []string
 	// Log gets a line for every change; nil: nothing.
@@ -84,7 +87,7 @@ func New(ctx context.Context, o Options) (*Rig, error) {
 	}
 	r := newRig(dir, o.Log)
 	r.tools = o.Tools
-	r.state = state{Version: stateVersion, Name: o.Name, Image: o.Image}
+	r.state = state{Version: stateVersion, Name: o.Name, Image: o.Image, Network: o.Network}
 	if _, err := os.Stat(machine.NetnsPath(r.torName())); err == nil {
 		return nil, fmt.Errorf("network namespace %s exists: another rig is called %q, or one was lost; choose another name or remove it with ip netns del %s", r.torName(), o.Name, r.torName())
 	}

@@ -26,7 +26,7 @@ type Server struct {
 	Tags  []string
 	MAC   string
 	// Addr is the private address of the first family, in a /31 (/127) with Gateway,
-	// the ToR; Lines has all families.
+	// the ToR, or in the subnet of the LAN; Lines has all families.
 	Addr, Gateway netip.Addr
 	Stack         Stack
 	// Public is the public address, in a /31 with PublicGateway, the ToR too; invalid
@@ -73,6 +73,13 @@ func (r *Rig) Add(o ServerOptions) (*Server, error) {
 	if !validName.MatchString(o.Name) || len(o.Name) > nameLimit {
 		return nil, fmt.Errorf("server name %q: expected at most %d of a-z, 0-9 and -, beginning with a letter", o.Name, nameLimit)
 	}
+	places := 250
+	if r.Network() == LAN {
+		places = lanServers
+		if o.Public {
+			return nil, fmt.Errorf("server %q: the LAN has no public addresses", o.Name)
+		}
+	}
 	var refused error
 	err := r.update(func(st *state) {
 		next := 1
@@ -86,8 +93,8 @@ func (r *Rig) Add(o ServerOptions) (*Server, error) {
 		if o.Index == 0 {
 			o.Index = next
 		}
-		if o.Index < 1 || o.Index > 250 {
-			refused = fmt.Errorf("server %q has index %d; expected 1 to 250", o.Name, o.Index)
+		if o.Index < 1 || o.Index > places {
+			refused = fmt.Errorf("server %q has index %d; expected 1 to %d", o.Name, o.Index, places)
 			return
 		}
 		st.Servers = append(st.Servers, serverState{Name: o.Name, Index: o.Index, ID: serverID(st.Name, o.Name), Tags: o.Tags, Public: o.Public, Stack: o.Stack, Platform: o.Platform, NoPods: o.NoPods, KernelArgument: o.KernelArgument})
@@ -217,6 +224,9 @@ func (s *Server) configure(cgroups []string) error {
 		},
 		Start: s.nspawn(),
 		Env:   machine.Environment,
+	}
+	if s.rig.Network() == LAN {
+		c.Wire = append(c.Wire, ip("-n", tor, "link", "set", veth, "master", bridge))
 	}
 	for _, l := range s.Lines() {
 		c.Wire = append(c.Wire, s.wireLine(l)...)

@@ -19,6 +19,7 @@ type state struct {
 	Version  int             `json:"version"`
 	Name     string          `json:"name"`
 	Image    Image           `json:"image"`
+	Network  Network         `json:"network,omitempty"`
 	BIRD     machine.Process `json:"bird"`
 	Metadata machine.Process `json:"metadata"`
 	Servers  []serverState   `json:"servers"`

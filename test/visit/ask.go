@@ -40,9 +40,8 @@ func (a Answer) At() time.Time { return a.Asked.Add(a.Took) }
 // Visitor asks a web server again and again, whatever became of earlier requests, each
 // time by a new connection.
 type Visitor struct {
-	client *http.Client
-	url    string
-	stop   func()
+	request func(*Answer)
+	stop    func()
 
 	mu      sync.Mutex
 	answers Answers
@@ -51,7 +50,12 @@ type Visitor struct {
 // Start has a visitor ask http://ADDRESS from a network namespace, from an address that
 // it has there; the zero one leaves that to the kernel.
 func Start(ctx context.Context, netns string, from netip.Addr, address netip.AddrPort) *Visitor {
-	v := &Visitor{client: client(netns, from), url: "http://" + address.String()}
+	c := client(netns, from)
+	return start(ctx, func(a *Answer) { a.Node, a.Client, a.Err = get(ctx, c, "http://"+address.String()) })
+}
+
+func start(ctx context.Context, request func(*Answer)) *Visitor {
+	v := &Visitor{request: request}
 	enough := make(chan struct{})
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -89,7 +93,7 @@ func (v *Visitor) Answers() Answers {
 
 func (v *Visitor) ask(ctx context.Context) {
 	a := Answer{Asked: time.Now()}
-	a.Node, a.Client, a.Err = get(ctx, v.client, v.url)
+	v.request(&a)
 	a.Took = time.Since(a.Asked)
 	if ctx.Err() != nil {
 		return // nobody waited for it
@@ -180,6 +184,17 @@ func (a Answers) Gap() time.Duration {
 		last = one.Asked
 	}
 	return gap
+}
+
+// Outage is the longest time between two responses. Unlike Gap, it includes the time that a
+// request spent waiting for TCP to retransmit.
+func (a Answers) Outage() time.Duration {
+	var arrivals Answers
+	for _, one := range a {
+		arrivals = append(arrivals, Answer{Asked: one.At(), Err: one.Err})
+	}
+	slices.SortFunc(arrivals, func(a, b Answer) int { return a.Asked.Compare(b.Asked) })
+	return arrivals.Gap()
 }
 
 // String tells how many failed, and what of the first ones.

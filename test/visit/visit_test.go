@@ -72,6 +72,10 @@ func TestAnswers(t *testing.T) {
 	if got := a.After(at(2)); len(got) != 2 || len(got.Failed()) != 0 || got.Nodes()["w2"] != 2 {
 		t.Errorf("after 200 ms: %v", got)
 	}
+	a[2].Took = time.Second
+	if got := a.Outage(); got != 900*time.Millisecond {
+		t.Errorf("with responses at 0, 0.3 and 1.2 s, the outage is %s", got)
+	}
 	if got := a.After(at(4)); len(got) != 0 {
 		t.Errorf("after all: %v", got)
 	}

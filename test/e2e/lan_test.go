@@ -302,7 +302,7 @@ func (d demoRun) checkMove() {
 	}
 	worker := d.servers[3]
 	d.awaitLine(worker, rig.LANEndpoint.String(), next.Name, former.Name)
-	d.awaitCauses(worker, diagnosis.Degraded)
+	d.awaitCauses(worker, diagnosis.Silent)
 	d.contains(d.run(filepath.Join(d.dir, "kubectl"), "get", "nodes"), next.Name)
 }
 

@@ -47,6 +47,7 @@ type LinkAddress struct {
 	// Conflict is the MAC address of a foreign host that uses the address while this server holds it.
 	Conflict string `json:"conflict,omitempty"`
 	// Moves is how often this server has taken the address since muster-link.service started.
+	// Taking it again when no other server has held it in between does not count.
 	Moves int `json:"moves,omitempty"`
 	// RecentMoves is how often this server has taken the address after a failure, within
 	// RecentMovesWindow. The agent sets it.

@@ -322,10 +322,12 @@ func (m *Machine) bid(a *address, now time.Time) {
 }
 
 func (m *Machine) take(a *address, cause member.MoveCause, now time.Time) {
+	if a.holder.Instance != m.self.Instance {
+		a.moves++
+	}
 	a.hold = &hold{cause: cause, former: a.holder, probeAt: now.Add(refresh)}
 	a.hold.restartAnnouncements(now)
 	a.holder, a.since, a.released, a.attempt, a.removeAt, a.handingTo = m.self, now, "", nil, time.Time{}, false
-	a.moves++
 	m.farewells = slices.DeleteFunc(m.farewells, func(f farewell) bool { return f.entry.Addr == a.Addr })
 	m.out.Remove = slices.DeleteFunc(m.out.Remove, func(r netip.Addr) bool { return r == a.Addr })
 	m.out.Taken, m.out.Changed = append(m.out.Taken, a.Addr), true

@@ -204,6 +204,20 @@ func TestPauseOfAllServersMovesNothing(t *testing.T) {
 	}
 }
 
+// While the cluster forms, the first control plane is busy and has no peer that could take over.
+func TestRecoveryOfTheSameHolderIsNoMove(t *testing.T) {
+	w, only := heldByFirst(t, 1, 1, 1)
+	for range 5 {
+		w.setFit(only, false)
+		w.run(time.Second)
+		w.setFit(only, true)
+		w.run(3 * time.Second)
+	}
+	if v := w.view(only, w.endpoint()); w.takes != 5 || v.State != member.LinkHeld || v.Moves != 1 {
+		t.Errorf("taken again %d times, %+v; want 5 times, and only the first move", w.takes, v)
+	}
+}
+
 func TestPacketLossMovesNothing(t *testing.T) {
 	w, _ := heldByFirst(t, 1, 3, 4)
 	w.loss = 0.05

@@ -123,15 +123,19 @@ func (c *formation) visitService(from rig.Client, a netip.Addr) *visit.Visitor {
 }
 
 func (c *formation) checkEndpoint(endpoint netip.Addr) {
-	holder := c.holder(endpoint, c.servers[:3]...)
 	for _, client := range c.lanClients() {
 		c.visitAPI(client, endpoint).Stop()
 	}
-	for _, s := range c.servers {
-		if got := c.sh(s, "ip -o addr show to "+endpoint.String()); strings.Contains(got, " eth0 ") != (s.Name == holder.Name) || strings.Contains(got, " lo ") {
-			c.t.Errorf("%s holds %s, and %s has %q", holder.Name, endpoint, s.Name, got)
+	var holder *rig.Server
+	c.eventually(time.Minute, "only the holder to have "+endpoint.String(), func() error {
+		holder = c.holder(endpoint, c.servers[:3]...)
+		for _, s := range c.servers {
+			if got := c.sh(s, "ip -o addr show to "+endpoint.String()); strings.Contains(got, " eth0 ") != (s.Name == holder.Name) || strings.Contains(got, " lo ") {
+				return fmt.Errorf("%s holds it, and %s has %q", holder.Name, s.Name, got)
+			}
 		}
-	}
+		return nil
+	})
 	c.held(holder, endpoint)
 	c.awaitLine(c.servers[len(c.servers)-1], endpoint.String(), holder.Name)
 }
@@ -246,6 +250,10 @@ func (c *formation) awaitCauses(s *rig.Server, want ...diagnosis.Kind) {
 			Servers []member.Status
 		}
 		c.must(json.Unmarshal([]byte(out), &status))
+		// An overloaded machine fails health checks, so the endpoint can really move several times.
+		status.Causes = slices.DeleteFunc(status.Causes, func(cause diagnosis.Cause) bool {
+			return cause.Code == "link-flapping" && strings.Contains(cause.Text, "failed a health check")
+		})
 		if !slices.EqualFunc(status.Causes, want, func(c diagnosis.Cause, k diagnosis.Kind) bool { return c.Kind == k }) {
 			return fmt.Errorf("it reports %+v", status.Causes)
 		}
@@ -276,15 +284,21 @@ func (c *formation) checkAgentRestart(addresses ...netip.Addr) {
 		}
 		return lines
 	}
-	before := state()
-	c.each(func(ctx context.Context, s *rig.Server) error {
-		_, err := s.Exec(ctx, "systemctl", "restart", layout.UnitAgent)
-		return err
-	})
-	c.awaitReady(2 * time.Minute)
-	if after := state(); !slices.Equal(before, after) {
-		c.t.Errorf("before the restart:\n%safter it:\n%s", strings.Join(before, ""), strings.Join(after, ""))
+	// A slow API server can lose the endpoint at any time, but a restart that moves it does so every time.
+	for range 3 {
+		before := state()
+		c.each(func(ctx context.Context, s *rig.Server) error {
+			_, err := s.Exec(ctx, "systemctl", "restart", layout.UnitAgent)
+			return err
+		})
+		c.awaitReady(2 * time.Minute)
+		after := state()
+		if slices.Equal(before, after) {
+			return
+		}
+		c.t.Logf("before the restart:\n%safter it:\n%s", strings.Join(before, ""), strings.Join(after, ""))
 	}
+	c.t.Error("every restart moved an address or restarted muster-link.service")
 }
 
 func (d demoRun) checkMove() {

@@ -34,7 +34,8 @@ func TestLANDualStack(t *testing.T) {
 	}
 	c.step(t, "both families are served", serves)
 	c.step(t, "policy Local follows the pod", func() { c.checkLocalPolicy(c.servers[3:]) })
-	c.step(t, "a stranger has a pool address", func() { c.checkStranger(web[0].Next()) })
+	// The addresses of deleted Services stay reserved, so this needs one that was never assigned.
+	c.step(t, "a stranger has a pool address", func() { c.checkStranger(netip.MustParseAddr("10.66.0.215")) })
 	c.step(t, "the holder's cable is pulled", func() { c.checkPulledCable(rig.LANEndpoint6) })
 	c.step(t, "all servers lose power", func() {
 		c.each(func(ctx context.Context, s *rig.Server) error { return s.PowerLoss(ctx) })

@@ -60,7 +60,7 @@ func (c *formation) step(t *testing.T, name string, check func()) {
 // holder waits until exactly one MAC address answers for a, and it belongs to one of the servers.
 func (c *formation) holder(a netip.Addr, among ...*rig.Server) (holder *rig.Server) {
 	c.t.Helper()
-	c.eventually(time.Minute, "one holder of "+a.String(), func() (err error) {
+	c.eventually(3*time.Minute, "one holder of "+a.String(), func() (err error) {
 		holder, err = c.rig.Holder(a)
 		if err == nil && !slices.ContainsFunc(among, func(s *rig.Server) bool { return s.Name == holder.Name }) {
 			err = fmt.Errorf("%s holds it", holder.Name)

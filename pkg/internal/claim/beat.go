@@ -58,8 +58,10 @@ type Level uint8
 
 // Levels, from the weakest to the strongest.
 const (
+	// Slow means that the holder's health checks time out. Any fit server takes the address.
+	Slow Level = iota
 	// Offered means that the server is yielding. Any other fit server takes the address.
-	Offered Level = iota
+	Offered
 	// Doubtful means that the holder was stalled or restarted, so it may have been replaced.
 	Doubtful
 	// Provisional means that the holder recently took the address while it knew of no other holder.

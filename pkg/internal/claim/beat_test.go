@@ -17,12 +17,12 @@ var sample = Beat{
 // Processes of different releases exchange beats, so these bytes must not change.
 func TestBeatFormat(t *testing.T) {
 	id := strings.Repeat("00", 15)
-	want := "4d4c4e4b" + "01" + "01" + "c1" + id + "11" + id + "020000000007" + "03637031" + "010304c0000232" + "04001020010db8000000000000000000000050"
+	want := "4d4c4e4b" + "01" + "01" + "c1" + id + "11" + id + "020000000007" + "03637031" + "010404c0000232" + "04011020010db8000000000000000000000050"
 	if got := hex.EncodeToString(sample.Datagrams()[0]); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	mark := markOf(sample.Cluster, rank{Firm, score(sample.Instance, sample.Entries[0].Addr)})
-	if got, want := hex.EncodeToString(mark[:]), "c10000000004a4b7d270ec0f7aa4"; got != want {
+	if got, want := hex.EncodeToString(mark[:]), "c10000000005a4b7d270ec0f7aa4"; got != want {
 		t.Errorf("mark %s, want %s", got, want)
 	}
 }
@@ -55,7 +55,7 @@ func TestInvalidBeats(t *testing.T) {
 	}
 	for name, data := range map[string][]byte{
 		"empty": nil, "magic": with(0, 'X'), "version": with(4, 2), "multicast MAC": with(38, 1), "name length": with(44, 255),
-		"name": with(45, '\n'), "kind": with(48, 9), "level": with(49, 4), "address length": with(50, 5),
+		"name": with(45, '\n'), "kind": with(48, 9), "level": with(49, 5), "address length": with(50, 5),
 		"truncated": good[:len(good)-1], "no entries": good[:48], "too large": slices.Concat(good, slices.Repeat(good[48:], 50)),
 	} {
 		if b, err := ParseBeat(data); err == nil {

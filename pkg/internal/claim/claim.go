@@ -58,6 +58,7 @@ type Want struct {
 	Elastic bool // the address is added to the interface; otherwise it belongs to a Service
 	Fit     bool // the health checks pass
 	Pending bool // the health checks have no result yet: keep an adopted address, but do not take one
+	Slow    bool // the health checks time out: keep the address until a fit server takes it, but do not take it
 	Alone   bool // no other server can hold the address, so there are no beats to wait for
 }
 
@@ -170,6 +171,9 @@ func (m *Machine) SetWants(wants []Want, now time.Time) {
 		if a == nil || a.Elastic != w.Elastic {
 			a = &address{score: score(m.self.Instance, w.Addr), heard: now}
 		}
+		if a.hold != nil && a.Slow != w.Slow {
+			m.beatNow(now)
+		}
 		a.Want = w
 		m.list, m.byAddr[w.Addr] = append(m.list, a), a
 	}
@@ -258,7 +262,7 @@ func (m *Machine) step(a *address, now time.Time) {
 	}
 	switch {
 	case a.hold != nil:
-		if !m.carrier || !a.Fit && !a.Pending {
+		if !m.carrier || !a.Fit && !a.Pending && !a.Slow {
 			m.release(a, Unhealthy, now)
 		}
 		return
@@ -273,29 +277,6 @@ func (m *Machine) step(a *address, now time.Time) {
 	}
 }
 
-// invited reports whether the holder has released the address or lets this server take it.
-func (m *Machine) invited(a *address) bool {
-	switch {
-	case a.released != "":
-		return true
-	case m.yielding || a.holder == Server{}:
-		return false
-	}
-	return a.rank.level == Offered || a.rank.level == Provisional && !a.Elastic && a.score > a.rank.score
-}
-
-// bidAt returns when this server bids, unless it hears from the holder before then.
-func (m *Machine) bidAt(a *address) time.Time {
-	t := a.heard
-	if !m.invited(a) && (!a.Alone || a.holder != Server{}) {
-		t = t.Add(silence)
-	}
-	if m.yielding {
-		t = t.Add(yieldWait)
-	}
-	return latest(t, a.quiet).Add(spread * time.Duration(^a.score>>56) / 256)
-}
-
 func (m *Machine) bid(a *address, now time.Time) {
 	t := &attempt{next: now.Add(bidWait), direct: m.invited(a) && now.Sub(a.heard) < silence && a.holder.Instance != m.self.Instance}
 	switch {
@@ -305,10 +286,8 @@ func (m *Machine) bid(a *address, now time.Time) {
 		t.cause = member.MoveFirst
 	case !t.direct:
 		t.cause = member.MoveSilent
-	case a.rank.level == Offered:
-		t.cause = member.MoveHandover
 	default:
-		t.cause = member.MoveBalance
+		t.cause = offerCause(a.rank.level)
 	}
 	switch {
 	case t.direct:
@@ -355,19 +334,6 @@ func causeOf(release Kind) member.MoveCause {
 func (m *Machine) sayFarewell(addr netip.Addr, why Kind, now time.Time) {
 	m.farewells = append(m.farewells, farewell{Entry{Kind: why, Addr: addr}, now.Add(Period)})
 	m.beatNow(now)
-}
-
-// ownRank is the rank of this server's hold or bid.
-func (m *Machine) ownRank(a *address, now time.Time) rank {
-	switch h := a.hold; {
-	case m.yielding:
-		return rank{Offered, a.score}
-	case h != nil && now.Before(h.doubtful):
-		return rank{Doubtful, a.score}
-	case h != nil && (h.cause == member.MoveFirst || h.cause == member.MoveBalance) && now.Sub(a.since) < settling:
-		return rank{Provisional, a.score}
-	}
-	return rank{Firm, a.score}
 }
 
 func latest(a, b time.Time) time.Time {

@@ -24,7 +24,7 @@ func TestOneHolderPerSegment(t *testing.T) {
 		w.start(w.servers...)
 		for range rapid.IntRange(0, 20).Draw(t, "faults") {
 			s := w.servers[rapid.IntRange(0, servers-1).Draw(t, "server")]
-			switch rapid.SampledFrom([]string{"kill", "power", "start", "freeze", "fit", "yield", "side", "loss", "delay", "filter"}).Draw(t, "fault") {
+			switch rapid.SampledFrom([]string{"kill", "power", "start", "freeze", "fit", "slow", "yield", "side", "loss", "delay", "filter"}).Draw(t, "fault") {
 			case "kill":
 				s.m = nil
 			case "power":
@@ -35,6 +35,9 @@ func TestOneHolderPerSegment(t *testing.T) {
 				s.frozen = !s.frozen
 			case "fit":
 				w.setFit(s, !s.fit)
+			case "slow":
+				s.slow = !s.slow
+				w.setFit(s, !s.slow)
 			case "yield":
 				w.setYield(s, !s.yielding)
 			case "side":
@@ -55,6 +58,9 @@ func TestOneHolderPerSegment(t *testing.T) {
 				for side := range 2 {
 					fit := slices.DeleteFunc(slices.Clone(w.servers), func(s *server) bool { return s.side != side || !s.running() || !s.fit })
 					holders := slices.DeleteFunc(w.answering(a.Addr), func(s *server) bool { return s.side != side })
+					if len(fit) == 0 && len(holders) == 1 && holders[0].slow && holders[0].running() && a.Elastic {
+						continue
+					}
 					if len(holders) != min(1, len(fit)) || len(holders) == 1 && !slices.Contains(fit, holders[0]) {
 						t.Fatalf("%s has %d holders on side %d, which has %d fit servers", a.Addr, len(holders), side, len(fit))
 					}
@@ -169,6 +175,26 @@ func TestHandoverWaitsForTheAnnouncements(t *testing.T) {
 	w.setYield(first, true)
 	if d := w.until(time.Minute, func() bool { return !first.m.Serving() }); d > 1100*ms || !w.movedFrom(first, w.wants...)() {
 		t.Errorf("the handover ended after %v; all addresses announced: %t", d, w.movedFrom(first, w.wants...)())
+	}
+}
+
+func TestSlowHolderKeepsTheAddressUntilAnotherServerIsFit(t *testing.T) {
+	for _, yielding := range []bool{false, true} {
+		w, first := heldByFirst(t, 1, 3, 1)
+		for _, s := range w.servers {
+			s.slow = true
+			w.setFit(s, false)
+		}
+		if w.run(time.Minute); w.holder(w.endpoint()) != first || w.takes > 0 {
+			t.Fatalf("%d moves while all servers are slow", w.takes)
+		}
+		next := w.servers[1]
+		w.setYield(next, yielding)
+		w.setFit(next, true)
+		w.run(Period)
+		if v := w.view(next, w.endpoint()); w.holder(w.endpoint()) != next || v.Cause != member.MoveUnhealthy {
+			t.Errorf("yielding=%t: the fit server reports %+v", yielding, v)
+		}
 	}
 }
 

@@ -3,8 +3,6 @@ package claim
 import (
 	"net/netip"
 	"time"
-
-	"github.com/mustermetal/muster/pkg/member"
 )
 
 const (
@@ -77,7 +75,7 @@ func (m *Machine) contest(a *address, mac MAC, r rank, now time.Time) bool {
 		if a.hold.conflict == mac {
 			a.hold.conflict = MAC{}
 		}
-		if r.level != Offered || own.level == Offered { // a predecessor has not announced since the handover
+		if r.level > Offered || own.level == r.level { // a predecessor has not announced since the handover
 			a.hold.defend(defendPeer, now)
 		}
 		m.beatSoon(now)
@@ -123,8 +121,8 @@ func (m *Machine) See(addr netip.Addr, mac MAC, mark Mark, now time.Time) {
 		h.conflict, h.conflicted = mac, now
 		h.defend(defendForeign, now)
 	case t == nil || t.direct:
-	case marked && r.level == Offered && !m.yielding:
-		t.direct, t.probes, t.cause, t.next, t.notBefore = true, 0, member.MoveHandover, now, time.Time{}
+	case marked && m.takesOffer(r.level):
+		t.direct, t.probes, t.cause, t.next, t.notBefore = true, 0, offerCause(r.level), now, time.Time{}
 	case !marked && mac == a.holder.MAC:
 		t.notBefore = a.heard.Add(expiry)
 	default:

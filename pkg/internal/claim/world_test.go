@@ -40,6 +40,7 @@ type server struct {
 	m            *Machine // nil while the process is not running
 	frozen, fit  bool
 	yielding     bool
+	slow         bool // matters only while the server is not fit
 	side         int
 	negotiating  bool // like a bond before LACP has finished: it has a carrier, but sending fails
 	wake         time.Time
@@ -99,7 +100,7 @@ func (w *world) setFit(s *server, fit bool) {
 	if s.fit, s.wake = fit, w.now; s.m != nil {
 		wants := slices.Clone(w.wants)
 		for i := range wants {
-			wants[i].Fit = fit
+			wants[i].Fit, wants[i].Slow = fit, s.slow && !fit && wants[i].Elastic
 		}
 		s.m.SetWants(wants, w.now)
 	}

@@ -45,6 +45,7 @@ type Prober struct {
 	client      *http.Client
 	loaded      os.FileInfo // of the CA file that client trusts
 	refused     bool        // the last probe found the port closed
+	timedOut    bool        // the last probe got no answer in time
 }
 
 // NewProber returns a prober of url, an API server's /readyz. The certificate
@@ -64,7 +65,7 @@ type answer struct {
 // Probe asks once and takes at most 700 ms, unless the control plane is alone. The sentence
 // says what was found when the verdict is not Ready.
 func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
-	p.refused = false
+	p.refused, p.timedOut = false, false
 	if err := p.load(); err != nil {
 		return Failed, err.Error()
 	}
@@ -98,7 +99,7 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	if b := <-rest; b.status == http.StatusOK {
 		return EtcdOnly, "the API server is ready except for its etcd check"
 	}
-	if timedOut {
+	if p.timedOut = timedOut; timedOut {
 		return Failed, fmt.Sprintf("the API server did not respond to %s within %v", p.url, probeTimeout)
 	}
 	return Failed, fmt.Sprintf("the API server responded to %s with status %d, expected 200", p.url, a.status)
@@ -206,19 +207,27 @@ func (p *Prober) Close() {
 // with the last sentence, each time one of the two changes. The first report waits for a
 // verdict that would shut an open gate too: an agent that restarts finds its address announced.
 func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {
-	p.watch(ctx, false, report)
+	p.watch(ctx, false, func(r Result) { report(r.Open, r.Why) })
 }
 
-// WatchEagerly is like p.Watch, but confirms a refused connection at once. It is for an address with
-// a single holder, where every request fails until the gate shuts.
-func WatchEagerly(ctx context.Context, p *Prober, report func(open bool, why string)) {
+// Result is the state of an API server's gate.
+type Result struct {
+	Open bool
+	Slow bool // the gate is shut only because probes time out
+	Why  string
+}
+
+// WatchForLink is like p.Watch, but for an address with a single holder. It confirms a refused
+// connection at once, because every request fails until the gate shuts. It also reports whether the
+// API server is merely slow, because that is better than no holder.
+func WatchForLink(ctx context.Context, p *Prober, report func(Result)) {
 	p.watch(ctx, true, report)
 }
 
-func (p *Prober) watch(ctx context.Context, eager bool, report func(open bool, why string)) {
+func (p *Prober) watch(ctx context.Context, forLink bool, report func(Result)) {
 	defer p.Close()
-	gate, inherited := Gate{}, Gate{open: true}
-	first, wasOpen, last := true, false, ""
+	gate, inherited, patient := Gate{}, Gate{open: true}, Gate{}
+	first, last := true, Result{}
 	for {
 		began := time.Now()
 		verdict, why := p.Probe(ctx)
@@ -232,12 +241,17 @@ func (p *Prober) watch(ctx context.Context, eager bool, report func(open bool, w
 		if verdict == Ready {
 			pause = max(pause, p.Rest)
 		}
-		open := gate.Next(verdict, time.Now())
-		if sure := inherited.Next(verdict, time.Now()) == open; sure && (first || open != wasOpen || why != last) {
-			report(open, why)
-			first, wasOpen, last = false, open, why
+		now, lenient := time.Now(), verdict
+		if p.timedOut {
+			lenient = Busy
 		}
-		if eager && p.refused && inherited.open {
+		r := Result{Open: gate.Next(verdict, now), Why: why}
+		r.Slow = patient.Next(lenient, now) && !r.Open && forLink
+		if sure := inherited.Next(verdict, now) == r.Open; sure && (first || r != last) {
+			report(r)
+			first, last = false, r
+		}
+		if forLink && p.refused && (inherited.open || patient.open) {
 			pause = 0
 		}
 		select {

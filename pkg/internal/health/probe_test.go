@@ -42,7 +42,7 @@ func TestRefusedConnectionIsConfirmed(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*probePeriod-time.Millisecond)
 			defer cancel()
 			begin, shut := time.Now(), time.Duration(-1)
-			p.watch(ctx, eager, func(bool, string) { shut = time.Since(begin) })
+			p.watch(ctx, eager, func(Result) { shut = time.Since(begin) })
 			if shut != want || dials > 11 {
 				t.Errorf("eager=%t: the gate shut after %v with %d probes in all, want %v and at most 11", eager, shut, dials, want)
 			}

@@ -119,6 +119,21 @@ func TestAPIServerDead(t *testing.T) {
 	r.expectSteady(time.Second, both...)
 }
 
+// Overload is likely to slow down all API servers, and a move would only add reconnecting clients.
+func TestSlowAPIServerOffersTheAddress(t *testing.T) {
+	r, holder := heldByFirst(t)
+	for _, s := range append(r.others(holder), holder) {
+		r.must(s.api.Process.Signal(syscall.SIGSTOP))
+		if s != holder {
+			s.expect(member.LinkUnfit, "did not respond", endpoints...)
+		}
+	}
+	holder.expect(member.LinkHeld, "did not respond", endpoints...)
+	r.expectSteady(time.Second, both...)
+	r.must(r.others(holder)[0].api.Process.Signal(syscall.SIGCONT))
+	r.expectMove(holder, member.MoveUnhealthy, endpoints...)
+}
+
 func TestEtcdSilentMovesNothing(t *testing.T) {
 	r := settledRack(t)
 	holders := r.settle(endpoints...)

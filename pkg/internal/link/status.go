@@ -30,6 +30,8 @@ func (p *process) status() (st member.LinkStatus) {
 		switch {
 		case a.State == member.LinkUnfit || a.State == member.LinkNoInterface:
 			a.Detail = t.unfit
+		case a.State == member.LinkHeld && t.elastic && p.gate.Slow:
+			a.Detail = t.unfit + ", but no other server has taken the address"
 		case a.State == member.LinkHeld && p.yielding:
 			a.Detail = "offered for a handover, but no other server has taken it"
 		}

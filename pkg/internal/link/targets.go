@@ -30,9 +30,9 @@ type target struct {
 
 // gate is the health of this server's API server.
 type gate struct {
-	known, open bool
-	why         string
-	stop        context.CancelFunc
+	health.Result
+	known bool
+	stop  context.CancelFunc
 }
 
 // targetsOf returns the addresses of a plan without duplicates, the Elastic IPs first.
@@ -94,15 +94,15 @@ func (p *process) watchAPIServer(ctx context.Context) {
 	ctx, p.gate.stop = context.WithCancel(ctx)
 	prober := health.NewProber(p.plan.HealthURL, p.plan.HealthCA)
 	p.workers.Go(func() {
-		health.WatchEagerly(ctx, prober, func(open bool, why string) {
+		health.WatchForLink(ctx, prober, func(r health.Result) {
 			p.post(ctx, func() {
 				if ctx.Err() != nil {
 					return
 				}
-				if open != p.gate.open {
-					p.Log.Info("API server health changed", "healthy", open, "reason", why)
+				if r.Open != p.gate.Open {
+					p.Log.Info("API server health changed", "healthy", r.Open, "reason", r.Why)
 				}
-				p.gate.known, p.gate.open, p.gate.why = true, open, why
+				p.gate.known, p.gate.Result = true, r
 				p.judge()
 			})
 		})
@@ -123,9 +123,10 @@ func (p *process) judge() {
 		if t.segment == nil {
 			continue
 		}
+		gated := t.elastic && t.problem == "" && !p.withheld // only the API server's health decides
 		wants[t.segment] = append(wants[t.segment], claim.Want{
 			Addr: t.addr, Elastic: t.elastic, Fit: t.unfit == "",
-			Pending: t.elastic && t.problem == "" && !p.withheld && !p.gate.known, Alone: t.elastic && p.onlyControlPlane(),
+			Pending: gated && !p.gate.known, Slow: gated && p.gate.Slow, Alone: t.elastic && p.onlyControlPlane(),
 		})
 	}
 	p.services.Note(offered, now)
@@ -142,8 +143,8 @@ func (p *process) unhealthy(t *target, now time.Time) (why string) {
 		}
 	case p.withheld:
 		why = "withheld by the agent"
-	case !p.gate.open:
-		why = cmp.Or(p.gate.why, "the API server has not been probed yet")
+	case !p.gate.Open:
+		why = cmp.Or(p.gate.Why, "the API server has not been probed yet")
 	}
 	return why
 }

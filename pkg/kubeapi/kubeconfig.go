@@ -7,8 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
-	"path/filepath"
 
 	"gopkg.in/yaml.v3"
 
@@ -93,15 +91,6 @@ func Kubeconfig(server string, caPEM []byte, user User) ([]byte, error) {
 		return nil, fmt.Errorf("encoding a kubeconfig: %w", err)
 	}
 	return data, nil
-}
-
-// Load reads a kubeconfig below a root ("/" on a server), and the files that it names.
-func Load(root, path string) (Access, error) {
-	data, err := os.ReadFile(filepath.Join(root, path))
-	if err != nil {
-		return Access{}, err
-	}
-	return parse(data, func(p string) ([]byte, error) { return os.ReadFile(filepath.Join(root, p)) })
 }
 
 // parse reads a kubeconfig; read reads the files that it names.

@@ -49,6 +49,7 @@ var agentCommand = cli.Command{
 			counts := metrics.Count(newLog(s.Err, *debug).Handler())
 			log := slog.New(counts)
 			frugal()
+			collectLessOften()
 			hands, err := machine.Open(ctx, machine.OpenRevisions(c, layout.Spec), log)
 			if err != nil {
 				return err
@@ -261,3 +262,7 @@ func frugal() {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(50)
 }
+
+// collectLessOften is for the agent, which allocates most: with frugal's setting, garbage collection
+// takes a sixth of its idle CPU time.
+func collectLessOften() { debug.SetGCPercent(100) }

@@ -24,6 +24,8 @@ type LookRequest struct {
 	Marks   bool     `json:"marks,omitempty"`
 	Reach   []uint16 `json:"reach,omitempty"`   // ports of the caller to try
 	Support bool     `json:"support,omitempty"` // for control planes only
+	// Sweep asks the server to probe every path once. The results replace those in its status.
+	Sweep bool `json:"sweep,omitempty"`
 }
 
 // LookReply has it.

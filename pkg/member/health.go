@@ -16,6 +16,7 @@ type Health struct {
 	// The rest is told when a person asks.
 	Failed    []Check      `json:"failed,omitempty"`
 	Addresses []netip.Addr `json:"addresses,omitempty"` // on its links
+	Probes    *Probes      `json:"probes,omitempty"`
 }
 
 // Check is one look at a server.

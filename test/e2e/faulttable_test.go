@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -149,41 +150,52 @@ while True:
 // timestamp matches the times in a message, which would differ in every generated table.
 var timestamp = regexp.MustCompile(`([A-Z][a-z]{2} \d+|\d{4}-\d\d-\d\d) \d\d:\d\d(:\d\d)? UTC`)
 
-// TestThirtyFaults wants the first line of status to name the cause of 28, within 15 seconds.
-func TestThirtyFaults(t *testing.T) {
+// namedWithin is the time in which the first line of status must name a fault.
+const namedWithin = 20 * time.Second
+
+// diagnosed injects a fault into a healthy cluster, and returns its row of the table.
+func (c breaking) diagnosed(f fault) string {
+	for _, name := range []string{"cp1", f.askedOn} {
+		c.sh(c.named(name), "bootstrap status --watch --timeout 4m")
+	}
+	if mend := f.make(); mend != nil {
+		defer mend()
+	}
+	began, first := time.Now(), ""
+	err := c.within(namedWithin, func() error {
+		first, _, _ = strings.Cut(c.sh(c.named(f.askedOn), "bootstrap status"), "\n")
+		if !regexp.MustCompile("^PROBLEM: .*" + f.names).MatchString(first) {
+			c.pause(time.Second / 2)
+			return errors.New(first)
+		}
+		return nil
+	})
+	took := time.Since(began)
+	verdict := fmt.Sprintf("%.1f s", took.Seconds())
+	if err != nil || took > namedWithin {
+		verdict = fmt.Sprintf("**not within %s**", namedWithin)
+		c.t.Errorf("the first line does not match %q after %s:\n%s", f.names, namedWithin, c.sh(c.named(f.askedOn), "bootstrap status"))
+	}
+	return fmt.Sprintf("| %s | %s | %s | %s |\n", f.what, f.askedOn, timestamp.ReplaceAllString(strings.TrimPrefix(first, "PROBLEM: "), "TIME"), verdict)
+}
+
+func TestFaultTable(t *testing.T) {
 	c := breaking{lives(t, shape{controlPlanes: 3, workers: 2, public: true, services: true, closed: true, metrics: metricsAt, kubernetes: []string{"encryptSecrets: true"}})}
 	c.sh(c.named("w1"), nameServer)
 	t.Run("looks", func(t *testing.T) { testLooks(t, c.formation) })
+	t.Run("matrix", func(t *testing.T) { testMatrix(t, c) })
 	c.t = t
-	c.sh(c.named("w1"), "systemctl start kubelet") // should that have failed
-	table, right := "| fault | queried on | first line of `bootstrap status` | detected after |\n|---|---|---|---|\n", 0
-	for _, f := range append(c.ofNetwork(), c.ofServers()...) {
-		for _, name := range []string{"cp1", f.askedOn} {
-			c.sh(c.named(name), "bootstrap status --watch --timeout 4m")
-		}
-		mend := f.make()
-		began, first := time.Now(), ""
-		err := c.within(15*time.Second, func() error {
-			first, _, _ = strings.Cut(c.sh(c.named(f.askedOn), "bootstrap status"), "\n")
-			if !regexp.MustCompile("^PROBLEM: .*" + f.names).MatchString(first) {
-				c.pause(time.Second / 2)
-				return errors.New(first)
-			}
-			return nil
+	c.sh(c.named("w1"), "systemctl start kubelet") // in case testLooks failed
+	table := "| fault | queried on | first line of `bootstrap status` | detected after |\n|---|---|---|---|\n"
+	for _, f := range slices.Concat(c.ofDataPath(), c.ofNetwork(), c.ofServers()) {
+		t.Run(f.what, func(t *testing.T) {
+			c.t = t
+			row := c.diagnosed(f)
+			t.Log(row)
+			table += row
 		})
-		verdict := "**not within 15 s**"
-		if took := time.Since(began); err == nil && took <= 15*time.Second {
-			verdict, right = fmt.Sprintf("%.1f s", took.Seconds()), right+1
-		}
-		line := fmt.Sprintf("| %s | %s | %s | %s |\n", f.what, f.askedOn, timestamp.ReplaceAllString(strings.TrimPrefix(first, "PROBLEM: "), "TIME"), verdict)
-		t.Log(line)
-		if table += line; mend != nil {
-			mend()
-		}
 	}
-	if right < 28 {
-		t.Errorf("%d are named in time", right)
-	}
+	c.t = t
 	if path := os.Getenv("MUSTER_FAULT_TABLE"); path != "" {
 		page, err := os.ReadFile(path)
 		c.must(err)

@@ -25,16 +25,25 @@ clocks, routes, MTU, ports in both directions, Kubernetes and certificates. Each
 ok, warn or fail, with a remedy. The checks are read-only, run in parallel and take at most five
 seconds. The agent is not required, so you can also run the command before installing it.
 
+With --cluster, every server instead probes every path of the pod network once: to the pods on
+all other servers, the cluster DNS, a cluster IP, the kubelets and LoadBalancer addresses. The
+command prints a matrix with one row for each sender, followed by the diagnosis. With more than
+24 servers, the matrix shows only servers with failures. This requires the agent.
+
 Usage: bootstrap doctor [--config FILE] [--all] [-o text|json]
+       bootstrap doctor --cluster [-o text|json]
 
 Examples:
   bootstrap doctor                       # show warnings and failures
   bootstrap doctor --all                 # show the result of every check
   bootstrap doctor --config cluster.yaml # check against your cluster file before the agent starts
   bootstrap doctor -o json | jq '.checks[] | select(.state == "fail")'
+  bootstrap doctor --cluster             # probe all paths between all servers
+  bootstrap doctor --cluster -o json | jq '.servers[] | select(.failed > 0)'
 
 Exit codes: 0 no check failed, 1 a check failed, 64 usage error, 77 not root, 78 invalid cluster
-file.
+file. With --cluster: 0 all probed paths work, 1 a probe failed, a server did not respond, a
+problem was found or no path could be probed, 69 the agent is not responding or is too old.
 `
 
 // checkList is what doctor -o json prints.
@@ -50,7 +59,14 @@ var doctorCommand = cli.Command{
 		config := set.String("config", layout.ClusterFile, "the cluster `file`")
 		all := set.Bool("all", false, "also show checks that passed")
 		set.String("o", "text", "the output `format`: text or json")
+		whole := set.Bool("cluster", false, "probe all paths between all servers, and print the matrix")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
+			if *whole && (*all || *config != layout.ClusterFile) {
+				return cli.Wrong(errors.New("--cluster cannot be combined with --all or --config"))
+			}
+			if *whole {
+				return doctorCluster(ctx, s, layout.Socket)
+			}
 			c, err := clusterToCheck(*config)
 			if err != nil {
 				return err
@@ -127,6 +143,9 @@ func handleLooks(mux *http.ServeMux, server *bootstrap.Server) {
 		t.Servers, _ = server.Diagnose(ctx)
 		t.Unreached = <-called
 		return t, nil
+	})
+	handleAnswer(mux, "sweep", maxSweepRequest, func(ctx context.Context, _ bool, r sweepRequest) ([]bootstrap.Swept, error) {
+		return server.Sweep(ctx, r.Instances, r.Columns)
 	})
 	handleRead(mux, "histories", func(ctx context.Context) ([]member.History, error) { return server.Histories(ctx), nil })
 	handleRead(mux, "archives", server.Archives)

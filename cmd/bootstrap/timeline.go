@@ -93,13 +93,15 @@ func pick(all []timeline.Episode, which string) ([]timeline.Episode, error) {
 }
 
 const reportHelp = `bootstrap report prints a self-contained HTML page with the current problems, a diagram of the
-rack (routers, BGP sessions and addresses), versions, dates, and the last three timeline
-episodes. The page contains server names and addresses, but no secrets.
+rack (routers, BGP sessions and addresses), the matrix of bootstrap doctor --cluster, versions,
+dates, and the last three timeline episodes. The page contains server names and addresses, but
+no secrets.
 
-Usage: bootstrap report > FILE
+Usage: bootstrap report [--quick] > FILE
 
 Examples:
   ssh root@cp1 bootstrap report > report.html
+  bootstrap report --quick > report.html # show recent probes instead of probing every path
 
 Exit codes: 0 success, 64 usage error, 69 the agent is not responding, 77 not root.
 `
@@ -109,8 +111,17 @@ var reportCommand = cli.Command{
 	Summary: "print the cluster's state as an HTML page",
 	Flags: func(set *flag.FlagSet) cli.Run {
 		socket := set.String("socket", layout.Socket, "the `path` of the agent's socket")
+		quick := set.Bool("quick", false, "show the servers' recent probes instead of probing every path")
 		return func(ctx context.Context, s cli.Streams, _ []string) error {
 			r, err := readReport(ctx, *socket)
+			if err == nil && !*quick {
+				// The report is needed most when the cluster is broken, so a sweep is optional.
+				if m, causes, err := sweep(ctx, *socket, serverList{Servers: r.Servers, Causes: r.Causes}, s.Err); err != nil {
+					fmt.Fprintln(s.Err, "WARNING: the report shows only recent probes:", err)
+				} else {
+					r.Matrix, r.Causes = m, causes
+				}
+			}
 			if err == nil {
 				_, err = io.WriteString(s.Out, r.HTML())
 			}

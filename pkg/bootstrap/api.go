@@ -93,6 +93,7 @@ type (
 	LeaveOrder   = membership.LeaveOrder
 	Revision     = apply.Revision
 	Rotation     = upkeep.Rotation
+	Swept        = status.Swept
 	UpgradeOrder = apply.UpgradeOrder
 )
 
@@ -117,6 +118,8 @@ const (
 	WithdrawHead = routing.WithdrawHead
 	// SnapshotPatience is the timeout of each step of a snapshot of a small database.
 	SnapshotPatience = upkeep.SnapshotTimeout
+	// SweepBatch is the largest number of servers in one call of [Server.Sweep].
+	SweepBatch = status.SweepBatch
 )
 
 // ErrInvalid reports that the input of an apply is invalid in itself.

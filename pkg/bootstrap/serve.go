@@ -154,4 +154,5 @@ type monitorHandler interface {
 	Histories(ctx context.Context) []member.History
 	Look(ctx context.Context, from agent.Caller, r agent.LookRequest) (reply agent.LookReply, err error)
 	Measured(ctx context.Context) (own member.Status, causes []string)
+	Sweep(ctx context.Context, instances, columns []string) ([]Swept, error)
 }

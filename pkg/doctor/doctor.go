@@ -112,6 +112,7 @@ var checks = []check{
 	{"kubelet", often, Server.kubelet},
 	{"pod-network", often, Server.podNetwork},
 	{"pod-dns", often, Server.podDNS},
+	{"probes", never, Server.probes},
 	{"etcd", never, Server.etcd},
 	{"api-server", often, Server.apiServer},
 	{"controller-manager", often, Server.controllerManager},

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/diagnosis"
+	"github.com/mustermetal/muster/pkg/matrix"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/timeline"
 )
@@ -27,6 +28,8 @@ type Report struct {
 	Servers  []member.Status
 	Causes   []diagnosis.Cause
 	Episodes []timeline.Episode
+	// Matrix is the result of a sweep. If it is nil, the page shows the recent probes in Servers.
+	Matrix matrix.Matrix
 }
 
 //go:embed report.css
@@ -66,6 +69,7 @@ func (r Report) HTML() string {
 		p.add(`<p class="cause ok">No problems detected.</p>`)
 	}
 	r.rack(&p)
+	r.probes(&p)
 	r.link(&p)
 	r.facts(&p)
 	p.add(`<h2>Timeline</h2>`)

@@ -69,7 +69,7 @@ func TestInChromium(t *testing.T) {
 	}
 	for _, c := range []struct{ servers, width, height, light int }{{5, 1280, 1300, 1}, {5, 390, 1700, 0}, {100, 1280, 3500, 0}, {100, 390, 8000, 1}} {
 		// In a frame, because the window is never as narrow as a phone. The script needs the policy gone.
-		page := strings.Replace(rackOf(c.servers).HTML(), "Content-Security-Policy", "", 1) +
+		page := strings.Replace(withSweep(rackOf(c.servers)).HTML(), "Content-Security-Policy", "", 1) +
 			`<script>parent.document.title = document.documentElement.scrollWidth + " " + getComputedStyle(document.body).backgroundColor</script>`
 		name := filepath.Join(dir, fmt.Sprintf("%d-servers-%d", c.servers, c.width))
 		if err := os.WriteFile(name+".html", fmt.Appendf(nil, `<body style="margin:0"><iframe style="border:0" width=%d height=%d srcdoc="%s"></iframe>`, c.width, c.height, html.EscapeString(page)), 0o644); err != nil {

@@ -17,6 +17,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "muster detected a problem: {{ $labels.kind }}. Run bootstrap status."}
+      - alert: MusterProbesFailing
+        expr: count by (job, path) (muster_probe_targets_failing > 0)
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.path }} probes are failing on {{ $value }} servers. Run bootstrap doctor --cluster."}
       - alert: MusterUpgradeRolledBack
         expr: muster_upgrade_rolled_back == 1
         labels: {severity: warning}

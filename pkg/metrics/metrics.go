@@ -99,6 +99,9 @@ func Text(s member.Status, causes []string, counts Counts) string {
 		write("etcd_size_in_use_bytes", "Bytes in use in the etcd database file.", one(h.Etcd.SizeInUse))
 		write("etcd_quota_bytes", "Database size at which etcd rejects writes, or 0 if there is no quota.", one(h.Etcd.Quota))
 	}
+	if h := s.Health; h != nil && h.Probes != nil {
+		writeProbes(write, *h.Probes)
+	}
 	write("check_failing", "Checks that are failing on this server.", failing)
 	write("problem", "Diagnosed cluster problems, by kind. Reported only while this server detects a fault.", problems)
 	write("repairs_total", "Number of times the agent created a missing route, address, firewall table or node, including the initial setup.", counted["repairs"])
@@ -138,4 +141,24 @@ func writeLink(write func(name, help string, values series), l member.LinkStatus
 	write("link_address_conflict", "Whether a host that sends no beats is answering for a link address.", conflicts)
 	write("link_elastic_ip_holder_known", "Whether this server knows a holder for an Elastic IP on the link.", known)
 	write("link_service_addresses_unheld", "Number of Service addresses for which this server knows no holder.", one(unheld))
+}
+
+// writeProbes labels by kind of path. A label for the peer would create a series for each pair of servers.
+func writeProbes(write func(name, help string, values series), p member.Probes) {
+	probed, failing, since := series{}, series{}, series{}
+	for _, r := range p.Results {
+		if r.Skipped {
+			continue
+		}
+		key := labels("path", string(r.Path))
+		probed[key]++
+		failing[key] += is(r.Failure != "")
+		if first, found := since[key]; r.Failure != "" && !r.Since.IsZero() && (!found || r.Since.Unix() < first) {
+			since[key] = r.Since.Unix()
+		}
+	}
+	write("probe_state", "Current state of this server's probe pod.", series{labels("state", string(p.State)): 1})
+	write("probe_targets", "Number of targets that this server probed recently, by kind of path.", probed)
+	write("probe_targets_failing", "Number of targets for which this server's probes are failing, by kind of path.", failing)
+	write("probe_failure_start_timestamp_seconds", "Time when the oldest current probe failure began, by kind of path.", since)
 }

@@ -34,6 +34,10 @@ func example() string {
 		{Address: netip.MustParseAddr("192.168.1.200"), Service: "shop/web", State: member.LinkHeld, Since: day, Cause: member.MoveSilent, Moves: 3, RecentMoves: 2},
 		{Address: netip.MustParseAddr("192.168.1.201"), Service: "shop/db", State: member.LinkUnfit},
 	}}
+	s.Health.Probes = &member.Probes{State: member.ProbesRunning, Results: []member.Probe{
+		{Path: member.PathPod, To: "w1"}, {Path: member.PathPod, To: "w2", Skipped: true}, {Path: member.PathDNS, To: "kube-system/kube-dns"},
+		{Path: member.PathPod, To: "w3", Failure: member.NoReply, Since: day.Add(time.Hour)}, {Path: member.PathPod, To: "w4", Failure: member.ReplyLost, Since: day},
+	}}
 	s.Drain.Since = day
 	s.Snapshots.UploadFailingSince = day
 	s.Health.Etcd = &member.EtcdStatus{Size: 900 << 20, SizeInUse: 600 << 20, Quota: 2 << 30}

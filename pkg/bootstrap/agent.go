@@ -112,6 +112,7 @@ func New(m Machine) *Agent {
 	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
+		Turns: host.Turns,
 	})
 	a.link = onlink.New(s, onlink.Deps{Link: m.Link, Health: m.Health, EtcdDiverged: etcdDiverged})
 	a.routing = routing.New(s, routing.Deps{

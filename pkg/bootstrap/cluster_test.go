@@ -157,7 +157,9 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 	if w.seals != nil {
 		m.Certificates = fakeCertificates{s}
 	}
-	s.currentRun.Store(New(m))
+	a := New(m)
+	a.turns.Gate.Probes.Prober = gateProber{s}
+	s.currentRun.Store(a)
 }
 
 // watchStatus asks a server for the status of all from its first moment on, as

@@ -17,6 +17,7 @@ type turnsWorld struct {
 	oldPlanes atomic.Bool  // control planes refuse to coordinate, as 6396cf5 does
 	quiet     atomic.Bool  // gossip wakes nobody, which would cost n³ as n agents restart
 	overlay   sync.Map     // name to the member.UpkeepStatus that the server shows
+	faults    pathFaults
 
 	// Under world.mu.
 	atWork         map[string]member.Task

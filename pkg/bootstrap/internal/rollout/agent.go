@@ -28,14 +28,18 @@ type AgentUpgrader struct {
 	program seam.Program
 	servers func(context.Context) []member.Status // the status of all servers
 	gate    *turns.Gate
+	turns   seam.Turns
 
 	running   string // sha256 of the running binary
 	lastSeen  turns.LastSeen
 	claimedAt time.Time // when this server claimed the turn
+	baselined time.Time // the claim for which the probes' baseline was recorded
 	fetched   string    // sha256 of the downloaded binary
 
 	startedAt   time.Time // when the upgrade was first seen in progress
 	stuckReason string    // why that upgrade is not progressing
+
+	verifyingSince time.Time // when the new agent began to wait for its probes
 }
 
 // Run upgrades the agent when it is this server's turn, and reports the progress in the status.
@@ -79,9 +83,13 @@ func (u *AgentUpgrader) reconcile(ctx context.Context) (time.Duration, error) {
 	}
 	u.startedAt, u.stuckReason = time.Time{}, ""
 	if pinned == "" || pinned == u.running {
+		if waits, err := u.awaitsProbes(ctx); waits || err != nil {
+			return turns.VerifyInterval, err
+		}
 		u.setStatus(member.AgentStatus{})
 		return agentIdleInterval, u.program.Keep(u.running, pinned)
 	}
+	u.verifyingSince = time.Time{} // another agent may be the remedy, so failing probes do not delay its installation
 	own := member.AgentStatus{SHA256: u.running, Pinned: pinned}
 	if last.Returned != "" && last.To == pinned {
 		own.State, own.Detail = member.AgentReturned, last.Returned
@@ -181,6 +189,15 @@ func (u *AgentUpgrader) takeTurn(ctx context.Context, own member.AgentStatus) (t
 		own.State = member.AgentNext
 		u.setStatus(own)
 		return left, nil
+	}
+	if !u.baselined.Equal(u.claimedAt) { // this can take a minute, so the turn is checked again afterwards
+		own.State, own.Detail = member.AgentNext, "probing the data path before starting"
+		u.setStatus(own)
+		if err := u.recordBaseline(ctx, own.Pinned); err != nil {
+			return agentRetryDelay, err
+		}
+		u.baselined = u.claimedAt
+		return 0, nil
 	}
 	own.State, own.Detail = member.AgentTrial, "starting"
 	u.setStatus(own)

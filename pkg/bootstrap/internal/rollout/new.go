@@ -15,6 +15,7 @@ type Deps struct {
 	Program   seam.Program // nil disables agent upgrades
 	Programs  seam.Programs
 	Upgrades  seam.Upgrades
+	Turns     seam.Turns
 	Gate      *turns.Gate
 	Servers   func(context.Context) []member.Status
 }
@@ -31,7 +32,7 @@ type Components struct {
 // New wires the components.
 func New(s *session.Session, d Deps) Components {
 	state := &SpecState{}
-	upgrader := &AgentUpgrader{Session: s, program: d.Program, servers: d.Servers, gate: d.Gate, lastSeen: turns.LastSeen{}}
+	upgrader := &AgentUpgrader{Session: s, program: d.Program, servers: d.Servers, gate: d.Gate, turns: d.Turns, lastSeen: turns.LastSeen{}}
 	return Components{
 		Spec:     state,
 		Follower: &SpecFollower{Session: s, revisions: d.Revisions, state: state, upgrader: upgrader},

@@ -36,6 +36,10 @@ type Turn struct {
 	Task  member.Task `json:"task,omitempty"`
 	Goal  string      `json:"goal,omitempty"`  // a version, the ID of the boot to end, or certificates
 	Begun bool        `json:"begun,omitempty"` // once set, the task always runs to completion
+	// Verify is set if the probes passed before the task, and must therefore pass after it.
+	Verify bool `json:"verify,omitempty"`
+	// VerifyAgent is the same for an agent upgrade, which has no Task: the sha256 of the new agent.
+	VerifyAgent string `json:"verifyAgent,omitempty"`
 }
 
 // Turns persists the turn across reboots.

@@ -20,6 +20,8 @@ type Gate struct {
 	// fallback decides locally while the control planes run 6396cf5 or earlier, which do not coordinate
 	// turns.
 	fallback *coordinator
+	// Probes decides when the turn may end.
+	Probes *ProbeGate
 }
 
 // SpaceFunc returns where a step writes, and how much.

@@ -91,7 +91,7 @@ func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
 		case err != nil:
 			return idleInterval, err
 		case goal != "":
-			return s.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal}, turn.Task != "")
+			return s.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal, Verify: turn.Verify}, turn.Task != "")
 		}
 	}
 	s.status.set(ctx, "", "")
@@ -131,6 +131,9 @@ func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claime
 	case !claimed:
 		err := t.Prepare(ctx, turn.Goal)
 		if s.status.setDeferred(err != nil && !s.IsControlPlane()); err != nil {
+			return idleInterval, err
+		}
+		if turn.Verify, err = s.baseline(ctx, turn.Task); err != nil { // before the drain, which can evict CoreDNS
 			return idleInterval, err
 		}
 		if err := s.turns.Save(turn); err != nil {
@@ -226,7 +229,11 @@ func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release 
 		s.yield(ctx, true) // until the turn has ended
 	}
 	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
-	for _, step := range []func(context.Context) error{s.healthy, s.releaseTurn} {
+	steps := []func(context.Context) error{s.healthy}
+	if turn.Verify && !failed { // a rollback halts the rollout anyway, and must be reported at once
+		steps = append(steps, func(ctx context.Context) error { return s.awaitProbes(ctx, outcome) })
+	}
+	for _, step := range append(steps, s.releaseTurn) {
 		if err == nil {
 			err = session.Retry(ctx, step, func(err error) { s.status.setDetail(outcome + "; " + err.Error()) })
 		}
@@ -272,13 +279,20 @@ func (s *Scheduler) healthy(ctx context.Context) error {
 
 // releaseTurn uncordons the node and ends the turn.
 func (s *Scheduler) releaseTurn(ctx context.Context) error {
+	if err := s.uncordon(ctx); err != nil {
+		return err
+	}
+	s.drainer.Reset()
+	return s.turns.Save(seam.Turn{})
+}
+
+func (s *Scheduler) uncordon(ctx context.Context) error {
 	if !s.Board.Read().States().ScalingDown { // a scale-down drains under the same cordon
 		if _, err := s.server.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepUncordon}); err != nil {
 			return fmt.Errorf("uncordoning this node: %w", err)
 		}
 	}
-	s.drainer.Reset()
-	return s.turns.Save(seam.Turn{})
+	return nil
 }
 
 // upkeepStatus publishes this server's upkeep state, on which other servers base their decisions.

@@ -1,0 +1,43 @@
+package upkeep
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// baseline reports whether the turn will have to wait for the probes after the task. Defragmentation
+// cannot affect the data path, and etcd must not fill up because of the network.
+func (s *Scheduler) baseline(ctx context.Context, t member.Task) (bool, error) {
+	if t == member.TaskDefrag || s.gate.Probes.Prober == nil {
+		return false, nil
+	}
+	s.status.setDetail("probing the data path before starting")
+	return s.gate.Probes.Baseline(ctx)
+}
+
+// awaitProbes waits until the data path works. The node stays cordoned, unless the cordon may be what
+// keeps the probes from passing.
+func (s *Scheduler) awaitProbes(ctx context.Context, outcome string) error {
+	s.status.setDetail(outcome + "; probing the data path")
+	for since, cordoned := s.Now(), true; ; {
+		failure := s.gate.Probes.Verify(ctx, since)
+		if failure == nil || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if cordoned && s.gate.Probes.OnlyBackendsFail(ctx) {
+			if err := s.uncordon(ctx); err != nil {
+				failure = fmt.Errorf("%w; %w", err, failure)
+			} else {
+				cordoned = false
+			}
+		}
+		s.status.setDetail(outcome + "; " + failure.Error())
+		if err := session.Sleep(ctx, turns.VerifyInterval); err != nil {
+			return err
+		}
+	}
+}

@@ -158,7 +158,7 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 		m.Certificates = fakeCertificates{s}
 	}
 	a := New(m)
-	a.turns.Gate.Probes.Prober = gateProber{s}
+	a.turns.Gate.Probes.Probe = gateProber{s}.Verify
 	s.currentRun.Store(a)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -33,17 +34,9 @@ func (p gateProber) failing() member.Path {
 func (p gateProber) Verify(ctx context.Context, _ time.Time) error {
 	if path := p.failing(); path != "" {
 		_ = session.Sleep(ctx, 3*time.Second) // confirming a failure takes time
-		return fmt.Errorf("the %s probe fails", path)
+		return probe.PathError{Path: path, Text: fmt.Sprintf("the %s probe fails", path)}
 	}
 	return nil
-}
-
-func (p gateProber) Report(context.Context, bool) *member.Probes {
-	r := &member.Probes{State: member.ProbesRunning, Results: []member.Probe{{Path: member.PathClusterIP}}}
-	if path := p.failing(); path != "" {
-		r.Results = append(r.Results, member.Probe{Path: path, Failure: member.NoReply})
-	}
-	return r
 }
 
 func failsIf(condition bool, path member.Path) member.Path {

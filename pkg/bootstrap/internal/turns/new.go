@@ -17,7 +17,7 @@ type Deps struct {
 	Manifests  manifestEdits
 	Ledger     ledgerStore
 	Disk       seam.DiskSpace // nil disables disk space checks
-	Probes     Prober         // nil disables the wait for probes after a task
+	Verify     VerifyFunc     // nil disables the wait for probes after a task
 }
 
 // upkeepAPI holds the Kubernetes operations that a control plane performs for a server during its turn.
@@ -50,6 +50,6 @@ type Components struct {
 func New(s *session.Session, d Deps) Components {
 	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, coordinator: newCoordinator(s, d.Ledger)}
 	return Components{Service: server, Gate: &Gate{
-		session: s, service: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil), Probes: &ProbeGate{session: s, Prober: d.Probes},
+		session: s, service: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil), Probes: &ProbeGate{session: s, Probe: d.Verify},
 	}}
 }

@@ -2,11 +2,12 @@ package turns
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -19,29 +20,26 @@ const (
 	baselineTimeout = time.Minute
 )
 
-// Prober probes the data path from and to this server.
-type Prober interface {
-	// Verify returns nil if the paths work, or if there is nothing to probe.
-	Verify(ctx context.Context, since time.Time) error
-	Report(ctx context.Context, person bool) *member.Probes
-}
+// VerifyFunc probes the data path from and to this server, and returns nil if it works or there is
+// nothing to probe. It returns a probe.PathError for DNS only if the other paths work.
+type VerifyFunc func(ctx context.Context, since time.Time) error
 
 // ProbeGate keeps a turn from ending until the server's data path works again.
 type ProbeGate struct {
 	session *session.Session
-	Prober  Prober // nil disables the gate
+	Probe   VerifyFunc // nil disables the gate
 }
 
 // Baseline reports whether the probes pass before a task. Only then must they pass after it: a
 // failure that predates the task says nothing about the task, which may even be part of the repair.
 func (g *ProbeGate) Baseline(ctx context.Context) (passed bool, err error) {
-	if g.Prober == nil {
+	if g.Probe == nil {
 		return false, nil
 	}
 	limited, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
 	for since := g.session.Now(); ; {
-		failure := g.Prober.Verify(limited, since)
+		failure := g.Probe(limited, since)
 		if failure == nil {
 			return true, nil
 		}
@@ -56,26 +54,22 @@ func (g *ProbeGate) Baseline(ctx context.Context) (passed bool, err error) {
 
 // Verify returns nil if the probes pass, and otherwise explains the wait that began at since.
 func (g *ProbeGate) Verify(ctx context.Context, since time.Time) error {
-	if g.Prober == nil {
+	if g.Probe == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	if err := g.Prober.Verify(ctx, since); err != nil {
-		return fmt.Errorf("waiting for this server's probes to pass (since %s): %s. The rollout is paused until they do. "+
+	if err := g.Probe(ctx, since); err != nil {
+		return fmt.Errorf("waiting for this server's probes to pass (since %s): %w. The rollout is paused until they do. "+
 			"Run bootstrap doctor --cluster to find the cause, or set spec.network.probes: off and run bootstrap apply to continue without probes",
-			session.FormatTime(since), session.Sanitise(err.Error(), 500))
+			session.FormatTime(since), err)
 	}
 	return nil
 }
 
-// OnlyBackendsFail reports whether all failing probes depend on pods that a drain can evict. Those pods
-// may be pending because this node is cordoned.
-func (g *ProbeGate) OnlyBackendsFail(ctx context.Context) bool {
-	p := g.Prober.Report(ctx, false)
-	if p == nil || p.State != member.ProbesRunning {
-		return false
-	}
-	failed := slices.DeleteFunc(slices.Clone(p.Results), func(r member.Probe) bool { return r.Failure == "" })
-	return len(failed) > 0 && !slices.ContainsFunc(failed, func(r member.Probe) bool { return r.Path != member.PathDNS && r.Path != member.PathLoadBalancer })
+// IsBackendFailure reports whether an error from Verify concerns pods that a drain can evict. Those
+// pods may be pending because this node is cordoned.
+func IsBackendFailure(err error) bool {
+	var failure probe.PathError
+	return errors.As(err, &failure) && (failure.Path == member.PathDNS || failure.Path == member.PathLoadBalancer)
 }

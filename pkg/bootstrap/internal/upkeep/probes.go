@@ -12,7 +12,7 @@ import (
 // baseline reports whether the turn will have to wait for the probes after the task. Defragmentation
 // cannot affect the data path, and etcd must not fill up because of the network.
 func (s *Scheduler) baseline(ctx context.Context, t member.Task) (bool, error) {
-	if t == member.TaskDefrag || s.gate.Probes.Prober == nil {
+	if t == member.TaskDefrag || s.gate.Probes.Probe == nil {
 		return false, nil
 	}
 	s.status.setDetail("probing the data path before starting")
@@ -28,7 +28,7 @@ func (s *Scheduler) awaitProbes(ctx context.Context, outcome string) error {
 		if failure == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if cordoned && s.gate.Probes.OnlyBackendsFail(ctx) {
+		if cordoned && turns.IsBackendFailure(failure) {
 			if err := s.uncordon(ctx); err != nil {
 				failure = fmt.Errorf("%w; %w", err, failure)
 			} else {

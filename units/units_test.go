@@ -56,7 +56,7 @@ func TestEveryUnitOfTheLayoutIsHere(t *testing.T) {
 		layout.UnitFetch, layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitPods, layout.UnitUpgrade, layout.UnitDrive, layout.UnitTPM, layout.UnitNotice,
 		layout.UnitKubeadmInit, layout.UnitKubeadmJoin, layout.UnitKubeadmReset, layout.UnitKubeadmCerts, layout.UnitKubeadmUpgrade,
 		layout.UnitKubelet, layout.UnitContainerd, layout.UnitReboot, layout.UnitTestRestore, layout.UnitRestore, layout.UnitKubeadmRestore,
-		layout.UnitHost, layout.UnitPackages, layout.UnitHosts, layout.UnitBalancer,
+		layout.UnitHost, layout.UnitPackages, layout.UnitHosts, layout.UnitBalancer, layout.UnitProbe,
 	}
 	for _, n := range want {
 		if have[n] == "" {
@@ -117,6 +117,7 @@ func pathsAgree(t *testing.T, p layout.Prefix) {
 		{layout.UnitBalancer, "ConditionPathExists=" + layout.BalancerPlan},
 		{layout.UnitBalancer, "\nCapabilityBoundingSet=\n"},
 		{layout.UnitHosts, "ExecStart=" + p.Agent() + " etc-hosts"},
+		{layout.UnitProbe, "NetworkNamespacePath=" + layout.ProbeRequest + "/netns\n"},
 		{layout.UnitNotice, "cat " + layout.Notice},
 		{layout.UnitDrive, "ExecStart=" + p.Agent() + " drive"},
 		{layout.UnitDrive, "RuntimeDirectory=" + strings.TrimPrefix(layout.Drive, "/run/")},
@@ -244,7 +245,7 @@ func TestVerifySeesACycle(t *testing.T) {
 // 30 is an exposure of 3.0; a plain service of root has 9.6.
 func TestSecurity(t *testing.T) {
 	dir := root(t)
-	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitDrive, layout.UnitHosts, layout.UnitBalancer} {
+	for _, name := range []string{layout.UnitAgent, layout.UnitDirectory, layout.UnitAnnounce, layout.UnitLink, layout.UnitRoutes, layout.UnitDrive, layout.UnitHosts, layout.UnitBalancer, layout.UnitProbe} {
 		cmd := exec.CommandContext(t.Context(), "systemd-analyze", "security", "--offline=true", "--root="+dir, "--threshold=30", "--no-pager", name)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			lines := strings.Split(strings.TrimSpace(string(out)), "\n")

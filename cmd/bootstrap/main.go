@@ -31,7 +31,7 @@ func program() cli.Program {
 			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, openPortsCommand, bakeCommand),
 			cli.InSection("Recover", snapshotCommand, restoreCommand, recoverCommand, quorumCommand, supersedeCommand),
 			cli.InSection("Run by systemd units", agentCommand, announceCommand, linkCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
-				etcdDataCommand, endPodsCommand, hostCommand, balanceCommand, etcHostsCommand),
+				etcdDataCommand, endPodsCommand, hostCommand, balanceCommand, etcHostsCommand, probeSocketsCommand),
 		),
 		ExitCodes: []cli.ExitCode{{Kind: machine.ErrConfig, Code: cli.Config}, {Kind: bootstrap.ErrInvalid, Code: cli.Data}, {Kind: machine.ErrNotYet, Code: cli.Unavailable}},
 		Intro:     "bootstrap turns this server into a member of its Kubernetes cluster.\n\nUsage: bootstrap COMMAND [flags]\n\n",

@@ -47,7 +47,8 @@ func FindEvidence(root string, now time.Time) Evidence {
 	}
 	e.KubeletConf = kubeletJoined(root, now)
 	if found, err := filepath.Glob(filepath.Join(at(layout.Manifests), "*.yaml")); err == nil {
-		e.Manifests = len(found)
+		// The agent writes the probe pod, so its manifest says nothing about kubeadm.
+		e.Manifests = len(slices.DeleteFunc(found, func(path string) bool { return path == at(layout.ProbePod) }))
 	}
 	_, err := os.Stat(filepath.Join(at(layout.EtcdData), "member"))
 	e.EtcdData = err == nil

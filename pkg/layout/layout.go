@@ -107,6 +107,13 @@ const (
 // Allowlist holds the members' addresses for the firewall, with public node addresses.
 const Allowlist = "/var/lib/muster/allowlist.json"
 
+// ProbePod is the probe pod's manifest, and ProbeRequest holds the agent's request to
+// muster-probe.service.
+const (
+	ProbePod     = Manifests + "/muster-probe.yaml"
+	ProbeRequest = Run + "/probe"
+)
+
 // Units that the agent or the image installs.
 const (
 	UnitFetch          = "muster-fetch.service"
@@ -120,6 +127,7 @@ const (
 	UnitHost           = "muster-host.service"
 	UnitHosts          = "muster-hosts.service"
 	UnitBalancer       = "muster-balancer.service"
+	UnitProbe          = "muster-probe.service"
 	UnitPackages       = "muster-packages.service"
 	UnitNotice         = "muster-notice.service"
 	UnitReboot         = "muster-reboot.service"

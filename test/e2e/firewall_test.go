@@ -142,7 +142,7 @@ func testClients(t *testing.T, c *formation) {
 
 // inPod runs a program of the server in the network of its probe.
 func inPod(c *formation, s *rig.Server, script string) (string, error) {
-	const enter = `pod=$(crictl pods --name probe --state ready -q | head -n 1)
+	const enter = `pod=$(crictl pods --name '^probe' --state ready -q | head -n 1)
 exec nsenter --net=/proc/$(crictl inspectp "$pod" | jq .info.pid)/ns/net sh -c "$1"`
 	return s.Exec(c.ctx, "sh", "-ec", enter, "sh", script)
 }

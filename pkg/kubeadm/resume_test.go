@@ -91,6 +91,7 @@ func TestLook(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	put(layout.ProbePod, "x") // written by the agent, not by kubeadm
 	if got := FindEvidence(root, testNow); got.Any() || got.String() != "no Kubernetes files" {
 		t.Errorf("an empty disk: %+v", got)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"os"
 
 	"golang.org/x/net/bpf"
 	"golang.org/x/sys/unix"
@@ -50,9 +51,7 @@ func openSockets() (fds []int, err error) {
 		open(o.domain, unix.SOCK_DGRAM, 0, func(fd int) error {
 			return errors.Join(attach(fd, onlyEchoRequests), bind(fd, probe.Port))
 		})
-		open(o.domain, unix.SOCK_STREAM, 0, func(fd int) error {
-			return errors.Join(attach(fd, neverEstablished), bind(fd, probe.Port), unix.Listen(fd, unix.SOMAXCONN))
-		})
+		open(o.domain, unix.SOCK_STREAM, 0, func(fd int) error { return bind(fd, probe.Port) })
 		open(o.domain, unix.SOCK_RAW, unix.IPPROTO_TCP, func(fd int) error {
 			return errors.Join(attach(fd, onlySYNReplies(address)), unix.SetsockoptInt(fd, o.level, o.receiveErrors, 1))
 		})
@@ -72,6 +71,15 @@ func openSockets() (fds []int, err error) {
 		err = fmt.Errorf("opening the probe sockets: %w", err)
 	}
 	return fds, err
+}
+
+// listen starts the TCP listener. The agent calls it, because recent kernels require CAP_NET_ADMIN to
+// attach a filter to a TCP socket.
+func listen(fd int) error {
+	if err := errors.Join(attach(fd, neverEstablished), unix.Listen(fd, unix.SOMAXCONN)); err != nil {
+		return fmt.Errorf("listening on TCP port %d: %w", probe.Port, err)
+	}
+	return nil
 }
 
 // options are the constants that differ between IPv4 and IPv6.
@@ -126,7 +134,8 @@ func attach(fd int, program []bpf.Instruction) error {
 	for i, r := range raw {
 		filter[i] = unix.SockFilter{Code: r.Op, Jt: r.Jt, Jf: r.Jf, K: r.K}
 	}
-	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+	err = unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+	return os.NewSyscallError("setsockopt SO_ATTACH_FILTER", err)
 }
 
 func sockaddr(a netip.AddrPort) unix.Sockaddr {

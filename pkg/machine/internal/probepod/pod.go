@@ -123,6 +123,10 @@ func (p *Pod) writeManifest(ctx context.Context) error {
 		p.fullUntil = p.Now().Add(fullRetry)
 		return probe.ErrNodeFull
 	}
+	// kubeadm creates the directory only on control planes.
+	if err := os.MkdirAll(p.path(layout.Manifests), 0o700); err != nil {
+		return err
+	}
 	// The temporary file's name starts with a dot, so the kubelet ignores it.
 	return durable.WriteFile(p.path(layout.ProbePod), want, 0o600)
 }

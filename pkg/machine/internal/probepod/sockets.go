@@ -80,7 +80,7 @@ func newSockets(fds []int, bundle string) (_ *sockets, err error) {
 	}
 	for group := range slices.Chunk(fds[1:], perFamily) {
 		bound, nameErr := unix.Getsockname(group[responderSocket])
-		err = errors.Join(err, nameErr)
+		err = errors.Join(err, nameErr, listen(group[listenerSocket]))
 		watch(group[responderSocket], responderSocket)
 		f := &family{address: addrPort(bound).Addr(), raw: watch(group[rawSocket], rawSocket)}
 		for _, fd := range group[firstClient:] {

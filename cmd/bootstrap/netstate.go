@@ -159,6 +159,7 @@ func writeNetwork(w io.Writer, r machine.NetworkReport, now time.Time) error {
 	if r.Speaker != nil {
 		if !r.ServicesOnly {
 			fmt.Fprintf(w, "announced: %s\n", prefixes(r.Speaker.Announced))
+			writeWithdrawals(w, r.Speaker.Withdrawals)
 		}
 		for _, p := range r.Speaker.Peers {
 			if p.Reason != "" {

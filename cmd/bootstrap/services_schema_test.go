@@ -21,6 +21,7 @@ func TestServicesFitTheSchemas(t *testing.T) {
 	all.Network = member.NetworkStatus{OldSpeaker: true, Services: &member.ServicesStatus{
 		InUse: 5, Addresses: 8, Announced: 4, Excluded: "its Node has a label", LostSince: now, Lost: "refused",
 	}}
+	all.Network.Withdrawals = &member.Withdrawals{Unplanned: 1, Last: []member.Withdrawal{{Address: netip.MustParseAddr("147.75.40.8"), Time: now, Returned: now, Cause: "why", Planned: true, LastResort: true}}}
 	least := all
 	least.Network = member.NetworkStatus{Services: &member.ServicesStatus{}}
 	all.Upkeep = member.UpkeepStatus{Kubelet: "v1", APIServer: "v1", Ordered: "v2", Task: member.TaskRenewCA, State: member.UpkeepRolledBack, Since: now, Detail: "why"}
@@ -28,7 +29,7 @@ func TestServicesFitTheSchemas(t *testing.T) {
 	for schema, documents := range map[string][]any{
 		"status": {serverList{Version: statusVersion, Servers: []member.Status{all, least}}},
 		"net": {machine.NetworkReport{
-			Version: 1, Speaker: &announce.Status{PlanVersion: 2},
+			Version: 1, Speaker: &announce.Status{PlanVersion: 2, Withdrawals: all.Network.Withdrawals},
 			Services: []machine.NetworkService{
 				{Service: "default/nginx", Address: netip.MustParseAddr("147.75.40.9"), Policy: "Cluster", Announced: true, Since: now},
 				{Address: netip.MustParseAddr("147.75.40.10"), Policy: "Local", Since: now, Why: "no ready pod on this server"},

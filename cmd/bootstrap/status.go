@@ -184,8 +184,9 @@ func writeRemarks(w io.Writer, s member.Status) {
 	if l := s.Network.Link; l != nil && l.Problem != "" {
 		fmt.Fprintf(w, "%s: link: %s\n", name, oneLine(l.Problem))
 	}
+	writeRecentWithdrawal(w, name, s.Network.Withdrawals, s.Time)
 	if s.Network.OldSpeaker {
-		fmt.Fprintf(w, "%s: the BGP speaker is older than the agent and is not announcing Services; speakers are restarted automatically, one server at a time\n", name)
+		fmt.Fprintf(w, "%s: the BGP speaker is older than the agent and lacks support for Services or their session affinity; speakers are restarted automatically, one server at a time\n", name)
 	}
 	if f := s.Network.Firewall; f.State == member.FirewallFailed {
 		fmt.Fprintf(w, "%s: firewall: %s\n", name, oneLine(f.Reason))

@@ -26,6 +26,9 @@ import (
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
+// readyRest is the pause after a successful probe. It leaves time to confirm a failure within 3 s.
+const readyRest = time.Second
+
 // Options say where the speaker finds its plan and who hears of its state.
 type Options struct {
 	PlanFile string          // read at start and at each Reload
@@ -48,8 +51,8 @@ type announcer struct {
 	plan     plan.Announcement
 	speaker  *speaker // nil once stopped
 	onLo     map[netip.Prefix]bool
-	open     bool   // the gate
-	why      string // what the last probe found when not all was well
+	gate     health.Result
+	history  history
 	withheld map[netip.Prefix]bool
 	said     string // the last STATUS line
 }
@@ -65,7 +68,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	a := &announcer{
 		log: o.Log, notify: o.Notify, asked: make(chan struct{}, 1),
-		withheld: map[netip.Prefix]bool{}, services: health.NewServices(o.Worked, o.Log),
+		withheld: map[netip.Prefix]bool{}, services: health.NewServices(o.Worked, o.Log), history: history{log: o.Log},
 	}
 	if a.notify == nil {
 		a.notify = func(string) {}
@@ -153,7 +156,9 @@ func (a *announcer) watchHealth(ctx context.Context, p plan.Announcement) (stop 
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		NewProber(p.HealthURL, p.HealthCA).Watch(ctx, func(open bool, why string) { a.setGate(ctx, open, why) })
+		prober := NewProber(p.HealthURL, p.HealthCA)
+		prober.Rest = readyRest
+		health.WatchForBGP(ctx, prober, func(r health.Result) { a.setGate(ctx, r) })
 	}()
 	return func() {
 		cancel()
@@ -188,7 +193,7 @@ func (a *announcer) take(p plan.Announcement) {
 	a.plan = p
 	a.services.Set(p.ServiceURL, p.HealthCA, checked(p.Services), time.Now())
 	if p.HealthURL == "" {
-		a.open, a.why = false, "" // nobody asks any more
+		a.gate = health.Result{} // nobody asks any more
 	}
 }
 
@@ -199,7 +204,7 @@ func (a *announcer) stop(ctx context.Context) {
 	if a.speaker == nil {
 		return
 	}
-	if err := a.speaker.announce(context.WithoutCancel(ctx), nil); err != nil {
+	if err := a.speaker.announce(context.WithoutCancel(ctx), nil, nil); err != nil {
 		a.log.Error("cannot withdraw routes before closing the sessions", "err", err)
 	}
 	a.speaker.stop()
@@ -216,12 +221,12 @@ func (a *announcer) setLo(ctx context.Context, have map[netip.Prefix]bool) {
 	}
 }
 
-func (a *announcer) setGate(ctx context.Context, open bool, why string) {
+func (a *announcer) setGate(ctx context.Context, r health.Result) {
 	a.mu.Lock()
-	if open != a.open {
-		a.log.Info("API server health changed", "healthy", open, "reason", why)
+	if r.Open != a.gate.Open {
+		a.log.Info("API server health changed", "healthy", r.Open, "reason", r.Why)
 	}
-	a.open, a.why = open, why
+	a.gate = r
 	a.mu.Unlock()
 	a.updateLogged(ctx)
 }
@@ -259,14 +264,17 @@ func (a *announcer) announce(ctx context.Context) (changed bool, err error) {
 		return false, nil
 	}
 	c := a.conditions()
-	want, _ := c.due()
-	if changed = !slices.Equal(want, a.speaker.announced); changed {
+	want, why := c.due()
+	ranks := c.ranks(want)
+	if changed = !slices.Equal(want, a.speaker.announced) || !maps.Equal(ranks, a.speaker.ranks); changed {
 		add, gone := missing(want, a.speaker.announced), missing(a.speaker.announced, want)
-		a.log.Info("announcement", "new", add, "withdrawn", gone, "all", len(want))
-		if err := a.speaker.announce(ctx, want); err != nil {
+		a.log.Info("announcement", "new", add, "withdrawn", gone, "all", len(want), "ranked", len(ranks))
+		c.logServices(a.log, gone, why)
+		if err := a.speaker.announce(ctx, want, ranks); err != nil {
 			return true, err
 		}
 	}
+	a.history.note(c, want, a.gate.Why)
 	a.services.Note(want, c.now)
 	return changed, nil
 }
@@ -274,8 +282,8 @@ func (a *announcer) announce(ctx context.Context) (changed bool, err error) {
 // conditions are those of now. The caller holds the lock.
 func (a *announcer) conditions() conditions {
 	return conditions{
-		plan: a.plan, onLo: a.onLo, healthy: a.open, withheld: a.withheld,
-		unfit: a.services.Against, now: time.Now(),
+		plan: a.plan, onLo: a.onLo, healthy: a.gate.Open || a.gate.Slow, slow: a.gate.Slow, withheld: a.withheld,
+		unfit: a.services.Against, proxyDown: a.services.ProxyDown(), now: time.Now(),
 	}
 }
 
@@ -300,7 +308,7 @@ func (a *announcer) status(ctx context.Context) (Status, error) {
 // statusLocked is status without the reasons, which need a look at the kernel.
 func (a *announcer) statusLocked(ctx context.Context) (Status, error) {
 	st := Status{
-		PlanVersion: plan.ServicesVersion, Healthy: a.open || a.plan.HealthURL == "", Health: a.why,
+		PlanVersion: plan.AffinityVersion, Healthy: a.gate.Open || a.plan.HealthURL == "", Health: a.gate.Why, Withdrawals: a.history.status(),
 		Withheld: slices.SortedFunc(maps.Keys(a.withheld), netip.Prefix.Compare),
 	}
 	if a.speaker == nil {

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 )
 
 // apiProcess is the API server of a server: a process of its own, so that it can
@@ -113,6 +114,9 @@ func apiMain(dir string) error {
 	if err != nil {
 		return err
 	}
+	if err := os.WriteFile("/proc/self/comm", []byte("kube-apiserver"), 0); err != nil {
+		return err
+	}
 	var mu sync.Mutex
 	state := apiServer{etcd: "ok", other: http.StatusOK}
 	failed := make(chan error, 1)
@@ -131,6 +135,8 @@ func apiMain(dir string) error {
 		switch word {
 		case "health":
 			_, err = fmt.Sscan(rest, &state.other)
+		case "delay":
+			state.delay, err = time.ParseDuration(rest)
 		case "etcd":
 			state.etcd = rest
 		default:

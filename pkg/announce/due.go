@@ -12,12 +12,14 @@ import (
 
 // conditions is all that decides what is announced.
 type conditions struct {
-	plan     plan.Announcement
-	onLo     map[netip.Prefix]bool
-	healthy  bool // the gate of this server's API server
-	withheld map[netip.Prefix]bool
-	unfit    func(health.Address, time.Time) string // the result of the health checks
-	now      time.Time
+	plan      plan.Announcement
+	onLo      map[netip.Prefix]bool
+	healthy   bool // the gate of this server's API server
+	slow      bool // the API server is better than none, but other control planes should be preferred
+	proxyDown bool
+	withheld  map[netip.Prefix]bool
+	unfit     func(health.Address, time.Time) string // the result of the health checks
+	now       time.Time
 }
 
 // due returns what is to be announced: the Elastic IPs first, then addresses of Services

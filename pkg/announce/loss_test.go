@@ -75,9 +75,10 @@ func TestLosses(t *testing.T) {
 	r.expectServers(time.Second, "speaker killed: gone", 2, 3)
 
 	two.tell("silence")
-	// The hold time runs from the last message, which is up to a keepalive old.
+	// The hold time runs from the last message, which is up to a keepalive old, and BIRD shortens
+	// its timers by up to a quarter.
 	const slack = time.Second
-	if d := r.expectServers(holdTime*time.Second+slack, "silent server: gone within the hold time", 3); d < (holdTime-keepalive)*time.Second-slack {
+	if d := r.expectServers(holdTime*time.Second+slack, "silent server: gone within the hold time", 3); d < holdTime*time.Second*3/4-keepalive*time.Second-slack {
 		t.Errorf("gone after %v: something else than the hold time ended it", d)
 	}
 }

@@ -46,7 +46,10 @@ func ReadPlan(file string) (plan.Announcement, error) {
 // speaker would refuse it. It holds passwords: write it 0600. The version is the
 // first that has what is in p.
 func MarshalPlan(p plan.Announcement) ([]byte, error) {
-	if p.Version = plan.AnnouncementVersion; forServices(p) {
+	switch p.Version = plan.AnnouncementVersion; {
+	case p.HasAffinity():
+		p.Version = plan.AffinityVersion
+	case forServices(p):
 		p.Version = plan.ServicesVersion
 	}
 	if err := check(p); err != nil {
@@ -84,8 +87,9 @@ func check(p plan.Announcement) error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	bad(p.Version == plan.AnnouncementVersion || p.Version == plan.ServicesVersion,
-		"version %d, expected %d or %d", p.Version, plan.AnnouncementVersion, plan.ServicesVersion)
+	bad(p.Version >= plan.AnnouncementVersion && p.Version <= plan.AffinityVersion,
+		"version %d, expected %d to %d", p.Version, plan.AnnouncementVersion, plan.AffinityVersion)
+	bad(p.Version >= plan.AffinityVersion || !p.HasAffinity(), "affinity is set in a version %d plan, but requires version %d", p.Version, plan.AffinityVersion)
 	bad(p.Version != plan.AnnouncementVersion || !forServices(p), "services, maxPrefixes or serviceURL is set in a version %d plan, but requires version %d", p.Version, plan.ServicesVersion)
 	bad(p.RouterID.Is4() && !p.RouterID.IsUnspecified(), "routerID %q, expected an IPv4 address", p.RouterID)
 	bad(p.AS != 0, `field "as" is 0, expected this server's AS number`)

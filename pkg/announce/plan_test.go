@@ -77,7 +77,8 @@ func TestReadPlan(t *testing.T) {
 		says string
 	}{
 		{"good", func(*plan.Announcement) {}, ""},
-		{"version", func(p *plan.Announcement) { p.Version = 3 }, "version 3, expected 1 or 2"},
+		{"version", func(p *plan.Announcement) { p.Version = 4 }, "version 4, expected 1 to 3"},
+		{"affinity in version 2", func(p *plan.Announcement) { *p = servicePlan(); p.Services[0].Affinity = true }, "requires version 3"},
 		{"Services", func(p *plan.Announcement) { *p = servicePlan() }, ""},
 		{"of a worker", func(p *plan.Announcement) { *p = servicePlan().ForServices() }, ""},
 		{"Services in the first version", func(p *plan.Announcement) { *p = servicePlan(); p.Version = 1 }, "requires version 2"},

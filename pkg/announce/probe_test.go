@@ -62,18 +62,23 @@ type apiServer struct {
 	etcd  string // ok, failed, blocks
 	other int    // status of all other checks
 	hang  chan struct{}
+	delay time.Duration // of every response
 }
 
 func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if a.hang != nil {
 		<-a.hang
 	}
+	<-time.After(a.delay)
 	excluded := r.URL.Query()["exclude"]
 	if !slices.Contains(excluded, "etcd") || !slices.Contains(excluded, "etcd-readiness") {
 		switch a.etcd {
 		case "blocks":
-			<-r.Context().Done()
-			panic(http.ErrAbortHandler) // a return is a 200, which the caller may still read
+			select {
+			case <-r.Context().Done():
+			case <-time.After(2 * time.Second): // the real check's timeout
+			}
+			fallthrough
 		case "failed":
 			http.Error(w, "[+]ping ok\n[-]etcd failed: reason withheld\nreadyz check failed", http.StatusInternalServerError)
 			return

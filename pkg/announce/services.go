@@ -11,7 +11,7 @@ import (
 func checked(services []plan.ServiceAddress) []health.Address {
 	out := make([]health.Address, len(services))
 	for i, s := range services {
-		out[i] = health.Address{Prefix: s.Prefix, HealthURL: s.HealthURL}
+		out[i] = health.Address{Prefix: s.Prefix, HealthURL: s.HealthURL, Affinity: s.Affinity}
 	}
 	return out
 }

@@ -36,7 +36,11 @@ func (h healthPorts) command(line string) error {
 	}
 	p := h.answers[port]
 	if p == nil {
-		l, err := net.Listen("tcp", net.JoinHostPort(h.at.String(), port))
+		host := h.at.String()
+		if port == "10256" { // kube-proxy's own
+			host = "127.0.0.1"
+		}
+		l, err := net.Listen("tcp", net.JoinHostPort(host, port))
 		if err != nil {
 			return err
 		}
@@ -61,8 +65,9 @@ func (c *serverConfig) setServices(words []string) (err error) {
 		return err
 	}
 	for _, word := range words[1:] {
+		word, affinity := strings.CutPrefix(word, "affinity:")
 		prefix, port, local := strings.Cut(word, "=")
-		s := plan.ServiceAddress{}
+		s := plan.ServiceAddress{Affinity: affinity}
 		if s.Prefix, err = netip.ParsePrefix(prefix); err != nil {
 			return err
 		}
@@ -235,8 +240,8 @@ func TestWorker(t *testing.T) {
 	worker.tell("api kill")
 	worker.tell("services 0 " + svc(1).String() + " " + svc(2).String())
 	r.expectHops(3*time.Second, "no API server: another Service is announced all the same", svc(2), "10.70.3.1")
-	if st := worker.status(); st.PlanVersion != 2 || !st.Healthy || len(st.Announced) > 0 || len(r.hops(svc(1))) != 1 {
-		t.Errorf("status %+v, want version 2 and no Elastic IP", st)
+	if st := worker.status(); st.PlanVersion != 3 || !st.Healthy || len(st.Announced) > 0 || len(r.hops(svc(1))) != 1 {
+		t.Errorf("status %+v, want version 3 and no Elastic IP", st)
 	}
 	logMemory(t, worker)
 }

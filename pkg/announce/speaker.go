@@ -41,14 +41,16 @@ type speaker struct {
 	server    *server.BgpServer
 	dials     *dialLog
 	started   time.Time
+	as        uint32
 	announced []netip.Prefix
+	ranks     map[netip.Prefix]rank // of announced
 	stopWatch context.CancelFunc
 }
 
 // startSpeaker starts the instance and all sessions of p. changed is called
 // after each change of a session, from another goroutine.
 func startSpeaker(ctx context.Context, p plan.Announcement, log *slog.Logger, changed func()) (*speaker, error) {
-	s := &speaker{started: time.Now()}
+	s := &speaker{started: time.Now(), as: p.AS}
 	ctx, s.stopWatch = context.WithCancel(context.WithoutCancel(ctx))
 	s.dials = newDialLog(log.Handler(), readMD5Counters, s.asker(ctx, p))
 	s.server = server.NewBgpServer(server.LoggerOption(slog.New(s.dials), nil))
@@ -144,17 +146,18 @@ func peerConfig(p plan.Peer) *api.Peer {
 
 // announce makes want the announced prefixes. When it withdraws some it returns
 // after the withdrawals were written to every session that is up, or after a
-// second.
-func (s *speaker) announce(ctx context.Context, want []netip.Prefix) error {
+// second. A route whose rank changes is replaced without a withdrawal.
+func (s *speaker) announce(ctx context.Context, want []netip.Prefix, ranks map[netip.Prefix]rank) error {
 	var add, gone []*apiutil.Path
 	var errs []error
 	families := map[bool]bool{} // is IPv6 -> something of it is withdrawn
-	for _, p := range missing(want, s.announced) {
-		path, err := pathOf(p)
+	unchanged := slices.DeleteFunc(slices.Clone(s.announced), func(p netip.Prefix) bool { return ranks[p] != s.ranks[p] })
+	for _, p := range missing(want, unchanged) {
+		path, err := s.pathOf(p, ranks[p])
 		add, errs = append(add, path), append(errs, err)
 	}
 	for _, p := range missing(s.announced, want) {
-		path, err := pathOf(p)
+		path, err := s.pathOf(p, s.ranks[p])
 		gone, errs = append(gone, path), append(errs, err)
 		families[p.Addr().Is6()] = true
 	}
@@ -173,7 +176,7 @@ func (s *speaker) announce(ctx context.Context, want []netip.Prefix) error {
 			return fmt.Errorf("announcing routes: %w", err)
 		}
 	}
-	s.announced = slices.Clone(want)
+	s.announced, s.ranks = slices.Clone(want), ranks
 	return nil
 }
 
@@ -188,7 +191,7 @@ func missing(list, other []netip.Prefix) []netip.Prefix {
 
 // pathOf describes an announcement. The next hop stays open: GoBGP puts each
 // session's own address there.
-func pathOf(p netip.Prefix) (*apiutil.Path, error) {
+func (s *speaker) pathOf(p netip.Prefix, r rank) (*apiutil.Path, error) {
 	family, hop := bgp.RF_IPv4_UC, netip.IPv4Unspecified()
 	if p.Addr().Is6() {
 		family, hop = bgp.RF_IPv6_UC, netip.IPv6Unspecified()
@@ -208,7 +211,7 @@ func pathOf(p netip.Prefix) (*apiutil.Path, error) {
 	}
 	return &apiutil.Path{
 		Family: family, Nlri: nlri, Age: time.Now().Unix(),
-		Attrs: []bgp.PathAttributeInterface{bgp.NewPathAttributeOrigin(0), next}, // 0: from inside this AS
+		Attrs: append(r.attributes(s.as), next),
 	}, nil
 }
 

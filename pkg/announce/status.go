@@ -23,6 +23,8 @@ type Status struct {
 	Peers []member.PeerStatus `json:"peers"`
 	// Services are the addresses of Services in the plan, in its order.
 	Services []ServiceStatus `json:"services,omitempty"`
+	// Withdrawals is nil until an Elastic IP has been withdrawn.
+	Withdrawals *member.Withdrawals `json:"withdrawals,omitempty"`
 }
 
 // ServiceStatus is one address of a Service.

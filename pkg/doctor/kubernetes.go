@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -42,6 +43,13 @@ func (s Server) service(ctx context.Context, what, unit, follows, network, addre
 		_ = c.SetDeadline(time.Now().Add(requestTimeout))
 		_, _ = c.Write([]byte(question))
 		if _, err := c.Read(make([]byte, 512)); errors.Is(err, os.ErrDeadlineExceeded) {
+			program := short
+			if strings.HasPrefix(short, "muster") {
+				program = "bootstrap"
+			}
+			if health.Starved(program) {
+				return overloaded(what)
+			}
 			return fail(remedy, "%s is not responding", what)
 		}
 		return ok("running")
@@ -56,6 +64,11 @@ func (s Server) service(ctx context.Context, what, unit, follows, network, addre
 		return fail(remedy, "%s is crash-looping", what)
 	}
 	return fail(remedy, "%s is not running", what)
+}
+
+// overloaded is only a warning, which status does not report: restarting the program would not help.
+func overloaded(what string) member.Check {
+	return coded(codeTimeout, warn("See uptime and top.", "%s is slow because this server is overloaded", what))
 }
 
 const anyPage = "GET /healthz HTTP/1.0\r\n\r\n"
@@ -149,6 +162,8 @@ func (s Server) apiServer(ctx context.Context) member.Check {
 		return ok("ready")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fail(s.whyNot("kube-apiserver"), "the API server is not running")
+	case health.Starved("kube-apiserver", "etcd"):
+		return overloaded("the API server")
 	case ctx.Err() != nil:
 		return fail(s.whyNot("kube-apiserver"), "the API server is not responding")
 	}

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/announce"
@@ -9,15 +10,24 @@ import (
 )
 
 // health probes this server's API server by the same rule as the speaker.
-type health struct{ rest time.Duration }
+type health struct {
+	rest time.Duration
+	why  *atomic.Value // a string
+}
+
+// Why returns the problem that the last probe found.
+func (h health) Why() string {
+	why, _ := h.why.Load().(string)
+	return why
+}
 
 // healthFor asks a healthy one less often where muster's own speaker watches it too: that
 // takes the route away, and only clients on this server wait for the address to leave lo.
 func healthFor(spec cluster.Spec) health {
 	if spec.Network.BGP.ControlPlane == cluster.SpeakerBuiltin {
-		return health{rest: 2 * time.Second}
+		return health{rest: 2 * time.Second, why: new(atomic.Value)}
 	}
-	return health{}
+	return health{why: new(atomic.Value)}
 }
 
 func (h health) Watch(ctx context.Context, url, caFile string) <-chan bool {
@@ -26,12 +36,16 @@ func (h health) Watch(ctx context.Context, url, caFile string) <-chan bool {
 		defer close(out)
 		prober := announce.NewProber(url, caFile)
 		prober.Rest = h.rest
-		prober.Watch(ctx, changes(func(open bool) {
+		changed := changes(func(open bool) {
 			select {
 			case out <- open:
 			case <-ctx.Done():
 			}
-		}))
+		})
+		prober.Watch(ctx, func(open bool, why string) {
+			h.why.Store(why)
+			changed(open, why)
+		})
 	}()
 	return out
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/mustermetal/muster/pkg/announce"
 	"github.com/mustermetal/muster/pkg/bootstrap"
@@ -25,15 +26,25 @@ type speaker struct {
 // Start gives the speaker its plan and starts it. One that runs by another plan takes it
 // in place, without a change at the routers unless the sessions differ.
 //
-// A speaker that runs since before the agent was upgraded may know no Services. It gets
+// A speaker that runs since before the agent was upgraded may know no Services, or no affinity. It gets
 // the plan without them, if anything is left in it, and the error is plan.ErrOldSpeaker
 // until Renew.
 func (s speaker) Start(ctx context.Context, a plan.Announcement) error {
-	if a.ServiceURL == "" || !s.old(ctx) {
+	if a.ServiceURL == "" {
 		return s.give(ctx, a)
 	}
-	a.Services, a.MaxPrefixes, a.ServiceURL = nil, 0, ""
-	if a.HealthURL != "" {
+	switch status, err := s.Status(ctx); {
+	case err == nil && status.PlanVersion < plan.ServicesVersion:
+		a.Services, a.MaxPrefixes, a.ServiceURL = nil, 0, ""
+	case err == nil && status.PlanVersion < plan.AffinityVersion && a.HasAffinity():
+		a.Services = slices.Clone(a.Services)
+		for i := range a.Services {
+			a.Services[i].Affinity = false
+		}
+	default:
+		return s.give(ctx, a)
+	}
+	if a.HealthURL != "" || a.ServiceURL != "" {
 		if err := s.give(ctx, a); err != nil {
 			return err
 		}
@@ -53,12 +64,6 @@ func (s speaker) Renew(ctx context.Context, a plan.Announcement) error {
 		return err
 	}
 	return s.units.Restart(ctx, layout.UnitAnnounce)
-}
-
-// old says whether a speaker answers that reads the first version of a plan only.
-func (s speaker) old(ctx context.Context) bool {
-	status, err := s.Status(ctx)
-	return err == nil && status.PlanVersion < plan.ServicesVersion
 }
 
 // give writes the plan and has the speaker take it; one that is too old to know that
@@ -113,7 +118,7 @@ func (s speaker) Planned() (services []plan.ServiceAddress, planned bool, err er
 // State asks the speaker.
 func (s speaker) State(ctx context.Context) (bootstrap.SpeakerState, error) {
 	status, err := s.Status(ctx)
-	state := bootstrap.SpeakerState{Peers: status.Peers}
+	state := bootstrap.SpeakerState{Peers: status.Peers, Withdrawals: status.Withdrawals}
 	for _, one := range status.Services {
 		if one.Announced {
 			state.Services++

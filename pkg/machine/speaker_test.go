@@ -61,6 +61,8 @@ func TestSpeakerFollowsItsPlan(t *testing.T) {
 		{"another plan for that one", func() { p.RouterID = netip.MustParseAddr("10.99.14.10") }, []string{"start"}, 1, plan.ErrOldSpeaker},
 		{"Services", func() { answers.PlanVersion = 2 }, []string{"start"}, 1, nil},
 		{"more of them", services, []string{"start"}, 1, nil},
+		{"affinity, to a speaker that knows none", func() { services(); p.Services[0].Affinity = true }, []string{"start"}, 1, plan.ErrOldSpeaker},
+		{"affinity", func() { answers.PlanVersion = 3 }, []string{"start"}, 1, nil},
 		{"to a speaker that does not know the order", func() { p.AS, knows = 65001, false }, []string{"start", "restart"}, 0, nil},
 	} {
 		tc.edit()
@@ -75,7 +77,7 @@ func TestSpeakerFollowsItsPlan(t *testing.T) {
 		if err != nil || got.AS != p.AS || !slices.Equal(got.Prefixes, p.Prefixes) {
 			t.Errorf("%s: the plan on disk is %+v, %v", tc.name, got, err)
 		}
-		if services := tc.err == nil && len(p.Services) > 0; services != (got.Version == 2) || services != (len(got.Services) > 0) {
+		if services := answers.PlanVersion >= 2 && len(p.Services) > 0; services != (got.Version >= 2) || services != (len(got.Services) > 0) || got.HasAffinity() != (answers.PlanVersion == 3) {
 			t.Errorf("%s: the plan on disk has version %d and %d Services", tc.name, got.Version, len(got.Services))
 		}
 	}

@@ -161,6 +161,8 @@ type NetworkStatus struct {
 	OldSpeaker bool `json:"oldSpeaker,omitempty"`
 	// Link is set on servers that can hold addresses with `via: link`.
 	Link *LinkStatus `json:"link,omitempty"`
+	// Withdrawals is set once the BGP speaker has withdrawn an Elastic IP.
+	Withdrawals *Withdrawals `json:"withdrawals,omitempty"`
 }
 
 // ServicesStatus is what a server knows of the addresses of Services.

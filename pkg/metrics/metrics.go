@@ -83,6 +83,13 @@ func Text(s member.Status, causes []string, counts Counts) string {
 	write("spec_revision", "Active spec revision on this server.", one(s.Spec.Revision))
 	write("bgp_session_up", "Whether the BGP session to a router is established.", sessions)
 	write("elastic_ip_held", "Elastic IPs that this server holds, on its loopback interface or on the link.", held)
+	if s.Role == member.ControlPlane && len(s.Network.Peers) > 0 {
+		unplanned := 0
+		if w := s.Network.Withdrawals; w != nil {
+			unplanned = w.Unplanned
+		}
+		write("elastic_ip_withdrawals_total", "Unplanned withdrawals of Elastic IPs since the BGP speaker started.", one(unplanned))
+	}
 	if v := s.Network.Services; v != nil {
 		write("service_addresses_announced", "Number of Service addresses that this server announces.", one(v.Announced))
 	}

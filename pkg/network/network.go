@@ -89,6 +89,7 @@ type Reconciler struct {
 	mu      sync.Mutex    // one pass at a time
 	desired *plan.Network // nil until the first Set: nothing is removed on no order
 	strays  *[]plan.Stray // nil until the first Reject
+	closed  int           // connections to removed addresses
 }
 
 // New returns a reconciler of this network namespace. stateFile remembers which
@@ -180,6 +181,13 @@ func (r *Reconciler) RemoveAddress(_ context.Context, p netip.Prefix) error {
 	return nil
 }
 
+// ClosedConnections returns how many connections to removed addresses r has destroyed so far.
+func (r *Reconciler) ClosedConnections() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.closed
+}
+
 // RemoveForeignAddress removes an address from lo, whoever added it, and destroys its
 // connections: kube-vip, for one, may leave its address behind when muster stops it.
 func (r *Reconciler) RemoveForeignAddress(p netip.Prefix) error {
@@ -255,6 +263,7 @@ func (r *Reconciler) remove(a address) error {
 
 func (r *Reconciler) destroySockets(a netip.Addr) {
 	n, err := r.lo.DestroySockets(a)
+	r.closed += n
 	switch {
 	case err != nil:
 		// Not worth failing for: the connections end by themselves, only later.

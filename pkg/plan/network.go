@@ -25,6 +25,7 @@ const APIServerPort = 6443
 const (
 	AnnouncementVersion = 1
 	ServicesVersion     = 2
+	AffinityVersion     = 3
 )
 
 // Alone ends the HealthURL of a cluster's only control plane. It is no field, as earlier speakers
@@ -131,7 +132,12 @@ func AnnouncementFor(spec cluster.Spec, d device.Device, inst string) Announceme
 	return a
 }
 
-// ErrOldSpeaker says that a BGP speaker of the first release runs on this server. It
+// HasAffinity reports whether the plan needs a speaker that reads AffinityVersion.
+func (a Announcement) HasAffinity() bool {
+	return slices.ContainsFunc(a.Services, func(s ServiceAddress) bool { return s.Affinity })
+}
+
+// ErrOldSpeaker says that a BGP speaker of an earlier release runs on this server. It
 // announces the Elastic IPs and knows no Services, until it is started again.
 var ErrOldSpeaker = errors.New("this server's BGP speaker is from an earlier release that does not announce Services")
 

@@ -58,6 +58,8 @@ type ServiceAddress struct {
 	// HealthURL is where kube-proxy says whether a ready pod of the Service is on this
 	// server: http, on the private address. Only with externalTrafficPolicy Local.
 	HealthURL string `json:"healthURL,omitempty"`
+	// Affinity makes routers send all traffic to one server. It needs version 3, and is never set on the link.
+	Affinity bool `json:"affinity,omitempty"`
 }
 
 // Peer is one BGP session.

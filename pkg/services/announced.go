@@ -54,6 +54,8 @@ type Announced struct {
 	// HealthPort is where kube-proxy says whether a ready pod is on this server, with
 	// policy Local; 0 with policy Cluster.
 	HealthPort uint16
+	// Affinity is set if any of the Services has sessionAffinity: ClientIP.
+	Affinity bool
 }
 
 // Announce returns the addresses to announce, those of the oldest Services first, and
@@ -80,6 +82,9 @@ func Announce(lb cluster.LoadBalancer, list []Service, stands Stands, now time.T
 				position[a], out = len(out), append(out, Announced{Address: a})
 			}
 			names[a] = append(names[a], s.String())
+			if s.Affinity {
+				out[position[a]].Affinity = true
+			}
 			// Services with policy Local share an address only if they have the same pods, or if their
 			// owners vouch that the pods run on the same servers, so one health port is enough.
 			if o := &out[position[a]]; s.Local && o.HealthPort == 0 {

@@ -108,3 +108,15 @@ func TestInUse(t *testing.T) {
 		t.Errorf("IPv6: %d of %d, expected 1 of countless ones", used, all)
 	}
 }
+
+func TestSharedAddressHasAffinityIfAnyServiceHas(t *testing.T) {
+	var sticky Service
+	if err := sticky.UnmarshalJSON([]byte(`{"metadata": {"namespace": "default", "name": "b", "uid": "1", "resourceVersion": "1", "creationTimestamp": "1970-01-01T00:02:00Z"},
+		"spec": {"sessionAffinity": "ClientIP"}, "status": {"loadBalancer": {"ingress": [{"ip": "147.75.40.9"}]}}}`)); err != nil {
+		t.Fatal(err)
+	}
+	list := []Service{named("a", 1, "147.75.40.9"), sticky, named("c", 3, "147.75.40.9"), named("d", 4, "147.75.40.10")}
+	if got, _ := Announce(pools, list, nil, time.Unix(1e6, 0)); len(got) != 2 || !got[0].Affinity || got[1].Affinity {
+		t.Errorf("got %+v, want affinity only for the shared address", got)
+	}
+}

@@ -38,6 +38,7 @@ type Service struct {
 	Deleting                      bool
 	Conditions                    []Condition
 	NodePool                      NodePool // zero unless Addresses are the nodes' own
+	Affinity                      bool     // sessionAffinity: ClientIP
 }
 
 // Port is one at which a Service answers.
@@ -80,6 +81,7 @@ type object struct {
 		IPFamilies            []string          `json:"ipFamilies"`
 		IPFamilyPolicy        string            `json:"ipFamilyPolicy"`
 		ExternalTrafficPolicy string            `json:"externalTrafficPolicy"`
+		SessionAffinity       string            `json:"sessionAffinity"`
 		HealthCheckNodePort   uint16            `json:"healthCheckNodePort"`
 		Selector              map[string]string `json:"selector"`
 		Ports                 []struct {
@@ -129,7 +131,7 @@ func (s *Service) UnmarshalJSON(b []byte) error {
 		Created: m.CreationTimestamp, Deleting: m.DeletionTimestamp != nil,
 		Class: spec.LoadBalancerClass, FamilyPolicy: spec.IPFamilyPolicy, Wanted: spec.LoadBalancerIP,
 		Local: spec.ExternalTrafficPolicy == "Local", HealthPort: spec.HealthCheckNodePort, Selector: spec.Selector,
-		Conditions: o.Status.Conditions, NodePool: nodePoolIn(o.Status.Conditions),
+		Conditions: o.Status.Conditions, NodePool: nodePoolIn(o.Status.Conditions), Affinity: spec.SessionAffinity == "ClientIP",
 	}
 	for _, family := range spec.IPFamilies {
 		switch family {

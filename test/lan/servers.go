@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // ReadyURL is the health endpoint of an API on its own host.
@@ -35,13 +36,17 @@ func (h *Host) StartAPI(caFile string) (*API, error) {
 	a := &API{Checked: make(chan struct{})}
 	a.server = &httptest.Server{Listener: l, Config: &http.Server{
 		ErrorLog: log.New(io.Discard, "", 0),
-		Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			select {
 			case a.Checked <- struct{}{}:
 			default:
 			}
 			if a.EtcdSilent.Load() && !strings.Contains(r.URL.RawQuery, "exclude=etcd") {
-				<-r.Context().Done()
+				select {
+				case <-r.Context().Done():
+				case <-time.After(2 * time.Second): // the real check's timeout
+				}
+				w.WriteHeader(http.StatusInternalServerError)
 			}
 		}),
 	}}

@@ -14,6 +14,8 @@ const (
 	// holdSilence is how long kube-proxy may be away. Its rules go on without it, and a
 	// restart must cost no route.
 	holdSilence = 30 * time.Second
+	// holdTimeouts applies instead while kube-proxy accepts connections, and so is probably only slow.
+	holdTimeouts = 5 * time.Minute
 )
 
 // podGate decides by the health port of a Service with policy Local whether a ready pod
@@ -48,6 +50,9 @@ func podGates(services []Address, were map[string]*podGate, past past, now time.
 func (g *podGate) next(a answer, now time.Time) {
 	g.last = a
 	switch {
+	case a.late():
+		g.open = g.open && now.Sub(g.heard) < holdTimeouts
+		return
 	case a.err != nil:
 		g.open = g.open && now.Sub(g.heard) < holdSilence
 		return

@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -45,7 +44,6 @@ type Prober struct {
 	client      *http.Client
 	loaded      os.FileInfo // of the CA file that client trusts
 	refused     bool        // the last probe found the port closed
-	timedOut    bool        // the last probe got no answer in time
 }
 
 // NewProber returns a prober of url, an API server's /readyz. The certificate
@@ -65,7 +63,6 @@ type answer struct {
 // Probe asks once and takes at most 700 ms, unless the control plane is alone. The sentence
 // says what was found when the verdict is not Ready.
 func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
-	p.refused, p.timedOut = false, false
 	if err := p.load(); err != nil {
 		return Failed, err.Error()
 	}
@@ -90,22 +87,25 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	case a.status == http.StatusOK:
 		return Ready, ""
 	case a.err != nil && !timedOut:
-		p.refused = errors.Is(a.err, syscall.ECONNREFUSED)
 		return Failed, fmt.Sprintf(noAnswer, a.err)
 	}
 	if rest == nil {
 		rest = p.ask(ctx, p.url+withoutEtcd)
 	}
 	if b := <-rest; b.status == http.StatusOK {
-		return EtcdOnly, "the API server is ready except for its etcd check"
+		return EtcdOnly, etcdOnly
 	}
-	if p.timedOut = timedOut; timedOut {
+	if timedOut {
 		return Failed, fmt.Sprintf("the API server did not respond to %s within %v", p.url, probeTimeout)
 	}
-	return Failed, fmt.Sprintf("the API server responded to %s with status %d, expected 200", p.url, a.status)
+	return Failed, fmt.Sprintf(badStatus, p.url, a.status)
 }
 
-const noAnswer = "the API server is not responding: %v; see crictl ps -a and journalctl -u kubelet"
+const (
+	noAnswer  = "the API server is not responding: %v; see crictl ps -a and journalctl -u kubelet"
+	badStatus = "the API server responded to %s with status %d, expected 200"
+	etcdOnly  = "the API server is ready except for its etcd check"
+)
 
 func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
 	ctx, cancel := context.WithTimeout(ctx, aloneTimeout)
@@ -113,7 +113,7 @@ func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
 	switch a := get(ctx, p.client, p.url); {
 	case a.status == http.StatusOK:
 		return Ready, ""
-	case a.err != nil && !errors.Is(a.err, context.DeadlineExceeded):
+	case a.err != nil && !a.late():
 		return Failed, fmt.Sprintf(noAnswer, a.err)
 	}
 	return Busy, "the API server is slow or not ready; this server keeps any Elastic IP it holds because no other control plane can take over"
@@ -190,6 +190,7 @@ func (p *Prober) load() error {
 		// No proxy: the API server is on this server.
 		DialContext:         (&net.Dialer{Timeout: probeTimeout}).DialContext,
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
+		TLSHandshakeTimeout: patientTimeout, // a handshake outlives its request
 		MaxIdleConnsPerHost: 2,
 	}}
 	p.loaded = info
@@ -200,64 +201,5 @@ func (p *Prober) load() error {
 func (p *Prober) Close() {
 	if p.client != nil {
 		p.client.CloseIdleConnections()
-	}
-}
-
-// Watch probes every 500 ms, or after Rest, until ctx ends and reports whether the gate is open,
-// with the last sentence, each time one of the two changes. The first report waits for a
-// verdict that would shut an open gate too: an agent that restarts finds its address announced.
-func (p *Prober) Watch(ctx context.Context, report func(open bool, why string)) {
-	p.watch(ctx, false, func(r Result) { report(r.Open, r.Why) })
-}
-
-// Result is the state of an API server's gate.
-type Result struct {
-	Open bool
-	Slow bool // the gate is shut only because probes time out
-	Why  string
-}
-
-// WatchForLink is like p.Watch, but for an address with a single holder. It confirms a refused
-// connection at once, because every request fails until the gate shuts. It also reports whether the
-// API server is merely slow, because that is better than no holder.
-func WatchForLink(ctx context.Context, p *Prober, report func(Result)) {
-	p.watch(ctx, true, report)
-}
-
-func (p *Prober) watch(ctx context.Context, forLink bool, report func(Result)) {
-	defer p.Close()
-	gate, inherited, patient := Gate{}, Gate{open: true}, Gate{}
-	first, last := true, Result{}
-	for {
-		began := time.Now()
-		verdict, why := p.Probe(ctx)
-		if ctx.Err() != nil {
-			return
-		}
-		pause := probePeriod - time.Since(began)
-		if p.alone { // nobody waits for the verdict, so a slow one is left in peace
-			pause = min(probePeriod+8*time.Since(began), aloneTimeout)
-		}
-		if verdict == Ready {
-			pause = max(pause, p.Rest)
-		}
-		now, lenient := time.Now(), verdict
-		if p.timedOut {
-			lenient = Busy
-		}
-		r := Result{Open: gate.Next(verdict, now), Why: why}
-		r.Slow = patient.Next(lenient, now) && !r.Open && forLink
-		if sure := inherited.Next(verdict, now) == r.Open; sure && (first || r != last) {
-			report(r)
-			first, last = false, r
-		}
-		if forLink && p.refused && (inherited.open || patient.open) {
-			pause = 0
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
 	}
 }

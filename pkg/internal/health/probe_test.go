@@ -29,7 +29,7 @@ func TestRefusedConnectionIsConfirmed(t *testing.T) {
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for eager, want := range map[bool]time.Duration{false: probePeriod, true: 0} {
+	for _, worst := range []condition{slow, hung} {
 		synctest.Test(t, func(t *testing.T) {
 			p, dials := NewProber(server.URL, ca), 0
 			if err := p.load(); err != nil {
@@ -42,9 +42,9 @@ func TestRefusedConnectionIsConfirmed(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*probePeriod-time.Millisecond)
 			defer cancel()
 			begin, shut := time.Now(), time.Duration(-1)
-			p.watch(ctx, eager, func(Result) { shut = time.Since(begin) })
-			if shut != want || dials > 11 {
-				t.Errorf("eager=%t: the gate shut after %v with %d probes in all, want %v and at most 11", eager, shut, dials, want)
+			p.watch(ctx, worst, func(Result) { shut = time.Since(begin) })
+			if shut != 0 || dials > 11 {
+				t.Errorf("the gate shut after %v with %d probes in all, want at once and at most 11", shut, dials)
 			}
 		})
 	}

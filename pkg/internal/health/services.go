@@ -18,7 +18,7 @@ const (
 	// long as they do not.
 	servicePeriod = time.Second
 	// portTimeout bounds one answer of kube-proxy, which is on this server.
-	portTimeout = 500 * time.Millisecond
+	portTimeout = 2 * time.Second
 	// portsAtOnce are asked together, so that one that is silent does not hold up all.
 	portsAtOnce = 8
 	// portsKept connections stay open: a new one costs four times the processor of one
@@ -26,12 +26,16 @@ const (
 	portsKept = 64
 )
 
+// proxyURL is the liveness check of kube-proxy, at the address that muster configures.
+const proxyURL = "http://127.0.0.1:10256/livez"
+
 const notTried = "Service reachability from this server has not been checked yet"
 
 // Address is a Service address. HealthURL is kube-proxy's health port, and is set with policy Local.
 type Address struct {
 	Prefix    netip.Prefix
 	HealthURL string
+	Affinity  bool // one server gets all the traffic, so ProxyDown matters
 }
 
 // Services tracks the health checks of Service addresses. It is safe for concurrent use.
@@ -45,6 +49,7 @@ type Services struct {
 	list        []Address
 	unready     string              // why Services do not work on this server yet; empty once they do
 	pods        map[string]*podGate // by health URL
+	proxy       podGate             // kube-proxy itself; probed only for addresses with affinity
 	past        past
 }
 
@@ -83,6 +88,14 @@ func (s *Services) Against(a Address, now time.Time) string {
 		return fmt.Sprintf("the address flapped %d times and will be announced again in %v", s.past[a.Prefix].withdrawn, rest.Round(time.Second))
 	}
 	return ""
+}
+
+// ProxyDown reports whether kube-proxy has failed its liveness check, or has not passed it yet. Its
+// rules still work, but no longer follow the Services' endpoints.
+func (s *Services) ProxyDown() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.proxy.open
 }
 
 // Note records which addresses this server offers now. Each withdrawal counts towards flap damping.
@@ -144,7 +157,9 @@ func (s *Services) record(answers map[string]answer, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for url, got := range answers {
-		if gate := s.pods[url]; gate != nil { // the plan may have changed
+		if url == proxyURL {
+			s.proxy.next(got, now)
+		} else if gate := s.pods[url]; gate != nil { // the plan may have changed
 			gate.next(got, now)
 		}
 	}
@@ -179,6 +194,9 @@ func askPorts(ctx context.Context, client *http.Client, services []Address) map[
 	for _, s := range services {
 		if s.HealthURL != "" {
 			answers[s.HealthURL] = answer{}
+		}
+		if s.Affinity {
+			answers[proxyURL] = answer{}
 		}
 	}
 	urls := make(chan string, len(answers))

@@ -50,6 +50,9 @@ func processMain(dir string) error {
 func apiMain(dir string) error {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGUSR1, syscall.SIGUSR2)
+	if err := os.WriteFile("/proc/self/comm", []byte("kube-apiserver"), 0); err != nil {
+		return err
+	}
 	host, err := lan.Here()
 	if err != nil {
 		return err

@@ -40,7 +40,7 @@ func (h *Holder) Go(run func()) { h.announcers.Go(run) }
 // Wait blocks until all tasks that were started with Go have returned.
 func (h *Holder) Wait() { h.announcers.Wait() }
 
-// Run keeps the Elastic IPs on lo only while the local API server is healthy. When it becomes healthy,
+// Run keeps the Elastic IPs on lo only while the local API server is healthy or merely slow. When it becomes healthy,
 // Run adds the addresses and then announces them. When it becomes unhealthy, Run withdraws them, waits
 // briefly, removes them, and destroys the sockets that are bound to them.
 func (h *Holder) Run(ctx context.Context) {
@@ -89,7 +89,7 @@ func (h *Holder) dropUntilHealthChanges(ctx context.Context, prefixes []netip.Pr
 		}
 	}()
 	for pause := session.MinRetryDelay; ; pause = min(pause*2, session.MaxRetryDelay) {
-		err := h.drop(ctx, prefixes)
+		err := h.drop(ctx, prefixes, h.whyUnhealthy())
 		if failed != nil && err == nil {
 			h.Board.ClearProblem(failed)
 		}
@@ -124,7 +124,23 @@ func (h *Holder) warnOfFilter(prefixes []netip.Prefix, lastWarning string) strin
 	return text
 }
 
-func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix) error {
+// whyUnhealthy returns the result of the last probe. Why and ClosedConnections are optional, because
+// other programs implement the interfaces.
+func (h *Holder) whyUnhealthy() string {
+	if probes, ok := h.health.(interface{ Why() string }); ok && probes.Why() != "" {
+		return probes.Why()
+	}
+	return "the API server is unhealthy"
+}
+
+func (h *Holder) closedConnections() int {
+	if counter, ok := h.network.(interface{ ClosedConnections() int }); ok {
+		return counter.ClosedConnections()
+	}
+	return 0
+}
+
+func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix, cause string) error {
 	onLo, err := h.network.Addresses()
 	if err != nil {
 		return fmt.Errorf("listing the addresses on lo: %w", err)
@@ -135,11 +151,15 @@ func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix) error {
 			return nil
 		}
 	}
+	closed := h.closedConnections()
 	h.network.Set(plan.NetworkFor(h.Self.Device, prefixes, false))
 	for _, p := range onLo {
 		if err := h.network.RemoveAddress(ctx, p); err != nil {
 			return fmt.Errorf("removing the Elastic IP %s from lo: %w", p, err)
 		}
+	}
+	if len(onLo) > 0 {
+		h.Log.Info("Elastic IPs withdrawn and removed from lo", "addresses", onLo, "cause", cause, "connections_closed", h.closedConnections()-closed)
 	}
 	// The addresses are no longer on lo, which is enough to keep them from being announced.
 	h.withhold(ctx, prefixes, false)
@@ -220,7 +240,7 @@ func (h *Holder) writeKubeVIP(ctx context.Context, routerID netip.Addr) error {
 // Withdraw stops all announcements and hands over the addresses on the link. It then removes the
 // addresses, routes and rules.
 func (h *Holder) Withdraw(ctx context.Context) error {
-	if err := h.drop(ctx, plan.ControlPlaneIPs(h.Cluster.Spec)); err != nil {
+	if err := h.drop(ctx, plan.ControlPlaneIPs(h.Cluster.Spec), "this server is stopping its announcements"); err != nil {
 		return err
 	}
 	if err := errors.Join(h.stopSpeaker(ctx), h.stopLink(ctx), h.pods.EndKubeVIP(ctx)); err != nil {

@@ -76,7 +76,7 @@ func (a *Announcer) Run(ctx context.Context, controlPlane bool) {
 			before := a.sessions()
 			outdated = !a.retry(ctx, func(ctx context.Context) error { return a.speaker.Renew(ctx, a.plan(elasticIPs, services)) })
 			a.awaitSessions(ctx, before)
-		case !outdated && changed:
+		case changed: // an outdated speaker gets the part of the plan that it can read
 			a.retry(ctx, func(ctx context.Context) (err error) {
 				outdated, err = a.start(ctx, a.plan(elasticIPs, services))
 				return err
@@ -120,7 +120,7 @@ func (a *Announcer) Disable(ctx context.Context) {
 func (a *Announcer) stopSpeaker(ctx context.Context) {
 	a.retry(ctx, a.speaker.Stop)
 	a.Refresh(ctx) // clear the announced addresses from the status
-	a.Board.Update(func(s *member.Status) { s.Network.Peers = nil })
+	a.Board.Update(func(s *member.Status) { s.Network.Peers, s.Network.Withdrawals = nil, nil })
 }
 
 func (a *Announcer) isDisabled() bool {
@@ -162,7 +162,7 @@ func (a *Announcer) wakeUp() {
 	}
 }
 
-// start applies a plan to the speaker, and reports whether the speaker is too old to support Services.
+// start applies a plan to the speaker, and reports whether the speaker is too old for all of it.
 // It first removes any kube-vip pod left over from a previous cluster file.
 func (a *Announcer) start(ctx context.Context, p plan.Announcement) (outdated bool, err error) {
 	if err := a.pods.SetStaticPod(layout.KubeVIP, nil); err != nil {
@@ -199,7 +199,8 @@ func (a *Announcer) Refresh(ctx context.Context) {
 	}
 	if err != nil {
 		const unknown = "unknown"
-		state = seam.SpeakerState{Peers: a.Board.Read().Network.Peers}
+		was := a.Board.Read().Network
+		state = seam.SpeakerState{Peers: was.Peers, Withdrawals: was.Withdrawals}
 		for i, p := range state.Peers {
 			if p.State != unknown {
 				state.Peers[i] = member.PeerStatus{Address: p.Address, State: unknown, Since: a.Now(), Reason: err.Error()}
@@ -207,7 +208,7 @@ func (a *Announcer) Refresh(ctx context.Context) {
 		}
 	}
 	a.Board.Update(func(s *member.Status) {
-		s.Network.Peers = state.Peers
+		s.Network.Peers, s.Network.Withdrawals = state.Peers, state.Withdrawals
 		if s.Network.Services != nil {
 			now := *s.Network.Services
 			now.Announced = state.Services

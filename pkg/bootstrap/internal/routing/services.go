@@ -136,7 +136,11 @@ func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) ti
 		addresses := w.forPlans(list)
 		w.network.Reject(plan.StraysFor(w.Cluster.Spec, w.Self.Device, addresses))
 		w.announcer.announce(plan.ServicesVia(w.Cluster.Spec, cluster.ViaBGP, addresses))
-		w.link.SetServices(plan.ServicesVia(w.Cluster.Spec, cluster.ViaLink, addresses))
+		onLink := plan.ServicesVia(w.Cluster.Spec, cluster.ViaLink, addresses)
+		for i := range onLink {
+			onLink[i].Affinity = false // these have one holder anyway, and earlier releases reject the field
+		}
+		w.link.SetServices(onLink)
 	}
 	w.Board.Update(func(st *member.Status) {
 		if was := st.Network.Services; was != nil {
@@ -152,7 +156,7 @@ func (w *ServiceWatcher) reconcile(s *watchState, firstSeen *services.Stands) ti
 func (w *ServiceWatcher) forPlans(list []services.Announced) []plan.ServiceAddress {
 	out := []plan.ServiceAddress{}
 	for _, a := range list {
-		one := plan.ServiceAddress{Prefix: netip.PrefixFrom(a.Address, a.Address.BitLen()), Service: a.Services}
+		one := plan.ServiceAddress{Prefix: netip.PrefixFrom(a.Address, a.Address.BitLen()), Service: a.Services, Affinity: a.Affinity}
 		if a.HealthPort != 0 {
 			one.HealthURL = "http://" + netip.AddrPortFrom(w.Self.Node.Private, a.HealthPort).String() + "/healthz"
 		}

@@ -12,8 +12,9 @@ import (
 
 // SpeakerState is the state that the speaker reports.
 type SpeakerState struct {
-	Peers    []member.PeerStatus
-	Services int // number of Service addresses announced to routers
+	Peers       []member.PeerStatus
+	Services    int // number of Service addresses announced to routers
+	Withdrawals *member.Withdrawals
 }
 
 // Assigner assigns addresses to Services of type LoadBalancer. It runs on control planes.

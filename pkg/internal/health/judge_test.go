@@ -54,7 +54,7 @@ func TestPauseOfTheProberDoesNotCount(t *testing.T) {
 }
 
 func TestExceedsCPUs(t *testing.T) {
-	for loadavg, want := range map[string]bool{"": false, "3.10 90.0 90.0 2/900 1": false, "40.2 9.0 3.0 1/900 1": true, "1.0 1.0 1.0 60/900 1": true} {
+	for loadavg, want := range map[string]bool{"": false, "3.10 90.0 90.0 2/900 1": false, "1.0 1.0 1.0 20/900 1": false, "40.2 9.0 3.0 1/900 1": true, "1.0 1.0 1.0 60/900 1": true} {
 		if exceedsCPUs(loadavg, 2) != want {
 			t.Errorf("%q on two CPUs: want overloaded=%t", loadavg, want)
 		}

@@ -20,7 +20,7 @@ const (
 )
 
 // overloadPerCPU is the load average per CPU above which timeouts say little about a program.
-const overloadPerCPU = 4
+const overloadPerCPU = 8
 
 // process samples the processes that have a name and share this network namespace. The namespace
 // excludes the control planes of other clusters that run in pods.
@@ -106,6 +106,7 @@ func overloaded() bool {
 }
 
 // exceedsCPUs also counts the threads that are runnable now, because the average lags behind a burst.
+// They count half, as short peaks are normal.
 func exceedsCPUs(loadavg string, cpus int) bool {
 	fields := strings.Fields(loadavg)
 	if len(fields) < 4 {
@@ -114,7 +115,7 @@ func exceedsCPUs(loadavg string, cpus int) bool {
 	runnable, _, _ := strings.Cut(fields[3], "/")
 	average, _ := strconv.ParseFloat(fields[0], 64)
 	now, _ := strconv.ParseFloat(runnable, 64)
-	return max(average, now) > float64(overloadPerCPU*cpus)
+	return max(average, now/2) > float64(overloadPerCPU*cpus)
 }
 
 // Starved reports whether overload explains a timeout: this server is overloaded, and each of the

@@ -36,6 +36,8 @@ type Server struct {
 	Metadata func(ctx context.Context) error
 	// APIServer asks this server's own whether it is ready.
 	APIServer func(ctx context.Context) error
+	// Starved reports whether overload explains why the programs are slow. It may be nil.
+	Starved func(programs ...string) bool
 	// Balancer queries muster-balancer.service.
 	Balancer func(ctx context.Context) (localendpoint.Status, error)
 

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -47,7 +46,7 @@ func (s Server) service(ctx context.Context, what, unit, follows, network, addre
 			if strings.HasPrefix(short, "muster") {
 				program = "bootstrap"
 			}
-			if health.Starved(program) {
+			if s.Starved != nil && s.Starved(program) {
 				return overloaded(what)
 			}
 			return fail(remedy, "%s is not responding", what)
@@ -162,7 +161,7 @@ func (s Server) apiServer(ctx context.Context) member.Check {
 		return ok("ready")
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return fail(s.whyNot("kube-apiserver"), "the API server is not running")
-	case health.Starved("kube-apiserver", "etcd"):
+	case s.Starved != nil && s.Starved("kube-apiserver", "etcd"):
 		return overloaded("the API server")
 	case ctx.Err() != nil:
 		return fail(s.whyNot("kube-apiserver"), "the API server is not responding")

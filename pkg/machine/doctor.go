@@ -42,6 +42,7 @@ func patient(c cluster.Cluster, units *systemd.Manager, p bootstrap.Patient) doc
 	return doctor.Server{
 		Root: "/", Cluster: c, Device: p.Device, Node: p.Node, Role: p.Role, Speaks: p.Speaks,
 		APIServer: (&kubeadm.Kubeadm{Root: "/"}).Healthy,
+		Starved:   starved,
 		Balancer:  balancerStatus,
 		Unit: func(ctx context.Context, name string) (string, error) {
 			if units == nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/announce"
 	"github.com/mustermetal/muster/pkg/cluster"
+	checks "github.com/mustermetal/muster/pkg/internal/health"
 )
 
 // health probes this server's API server by the same rule as the speaker.
@@ -49,6 +50,8 @@ func (h health) Watch(ctx context.Context, url, caFile string) <-chan bool {
 	}()
 	return out
 }
+
+func starved(programs ...string) bool { return checks.Starved(programs...) }
 
 // changes passes on that the gate opened or closed, not another reason for the same.
 func changes(report func(open bool)) func(open bool, why string) {

@@ -116,7 +116,7 @@ func (r *Ruleset) Destination(ctx context.Context, p Packet, hop Hop, backend in
 	if i := slices.IndexFunc(e.matches, func(m Match) bool { return m.Action == Translate }); i >= 0 {
 		return e.to, e.matches[i], true, true
 	}
-	return to, m, false, e.steps < maxSteps && !slices.Contains(r.Unread, Table{p.family(), "nat", true})
+	return to, m, false, e.steps < maxSteps && ctx.Err() == nil && !slices.Contains(r.Unread, Table{p.family(), "nat", true})
 }
 
 // pass runs the NAT or filter chains of a hook, and reports whether the packet's way ends there.
@@ -178,6 +178,10 @@ func (e *evaluation) walk(ctx context.Context, id chainID, reached certainty, de
 		}
 		if !e.evaluate(ctx, id.table, r, reached) {
 			continue
+		}
+		if ctx.Err() != nil { // set lookups now fail, which must not look like "may drop"
+			e.steps = maxSteps
+			break
 		}
 		v, applies := e.verdict, e.applies
 		if v.notrack && !applies.doubt {

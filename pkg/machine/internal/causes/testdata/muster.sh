@@ -1,0 +1,2 @@
+# muster's own table.
+nft -f ../../../firewall/testdata/tables/flannel.nft

@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/onlink"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/probes"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/routing"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
@@ -59,6 +60,7 @@ type Machine struct {
 	TPM          TPM
 	Doctor       Doctor
 	Allowlist    AllowlistStore // used only with public node addresses
+	Probes       ProbeHost      // the zero value disables probes
 
 	// Settle determines the hardware ID and the instance from the state on disk.
 	Settle func(d device.Device) (Settled, error)
@@ -90,6 +92,7 @@ type Agent struct {
 	upkeep     upkeep.Components
 	restore    etcdrestore.Components
 	serving    *servingcerts.Service
+	prober     *probes.Prober
 	status     status.Components
 }
 
@@ -109,6 +112,7 @@ func New(m Machine) *Agent {
 	servers := func(ctx context.Context) []member.Status { return a.status.Reporter.Servers(ctx) }
 	etcdDiverged := func(ctx context.Context) bool { return a.restore.Repair.Diverged(ctx) }
 
+	a.prober = probes.New(s, probes.Deps{Host: m.Probes, Leaving: func() bool { return m.Journal.Done(StepLeaving) }})
 	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
@@ -144,7 +148,7 @@ func New(m Machine) *Agent {
 		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
 		Speaker: addressUnits{a.routing.Announcer, a.link}, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 		JoinPolicy: a.joinPolicy.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
-		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired,
+		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired, Probes: a.prober,
 	})
 	a.server = newServer(a, applier)
 	return a

@@ -33,6 +33,7 @@ type Server struct {
 	statusHandler
 	monitorHandler
 	allowlistHandler
+	probeHandler
 }
 
 func newServer(a *Agent, applier applyHandler) *Server {
@@ -55,6 +56,7 @@ func newServer(a *Agent, applier applyHandler) *Server {
 		statusHandler:     a.status.Reporter,
 		monitorHandler:    a.status.Monitor,
 		allowlistHandler:  a.allowlist,
+		probeHandler:      a.prober,
 	}
 }
 

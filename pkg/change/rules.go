@@ -96,6 +96,7 @@ var rules = table([]group{
 	{Apply, "run `bootstrap net render` again and apply the speaker's new configuration", `spec.network.bgp.namespace`},
 	{Apply, "applies only to new assignments; Services keep their current addresses", `spec.network.bgp.maxPrefixes spec.network.loadBalancer.pools[].retired`},
 	{Apply, `if set to "own", Services without a class are left to another load balancer, and their addresses are no longer announced`, `spec.network.loadBalancer.class`},
+	{Apply, "the agent creates or deletes its probe pod when it restarts", `spec.network.probes`},
 	{Apply, "the agent updates the firewall when it restarts", `spec.network.firewall.mode spec.network.firewall.trusted spec.network.firewall.apiServerFrom spec.network.firewall.metadata
 		spec.network.firewall.allow[] spec.network.firewall.allow[].port spec.network.firewall.allow[].through spec.network.firewall.allow[].from`},
 	{Apply, "a control plane applies changed add-ons in order and deletes the objects of removed add-ons, except for Namespaces and CRDs",

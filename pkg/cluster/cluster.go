@@ -316,6 +316,9 @@ type Network struct {
 	PodNetwork string   `yaml:"podNetwork,omitempty" allowed:"flannel calico none"`
 	Flannel    Flannel  `yaml:"flannel,omitempty"`
 	Firewall   Firewall `yaml:"firewall,omitempty"`
+	// Probes enables the probes of the data path, which `bootstrap status` and upkeep rely on. Every
+	// node then runs a probe pod that holds only the pause container. Default: on.
+	Probes string `yaml:"probes,omitempty" allowed:"on off"`
 }
 
 // ElasticIP is an address that the selected servers share.

@@ -85,6 +85,9 @@ func AgentHandler(s Serving, who Identify) http.Handler {
 	if a, ok := s.(allowlistServer); ok {
 		handle(mux, who, "POST /v1/allowlist", a.Allowlist)
 	}
+	if p, ok := s.(probeServer); ok {
+		handle(mux, who, "POST /v1/probe", p.Probe)
+	}
 	return mux
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/probes"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
@@ -24,6 +25,7 @@ type Monitor struct {
 	doctor  seam.Doctor
 	upkeep  *turns.Service
 	speaker speakerControl
+	probes  *probes.Prober
 
 	earlier atomic.Pointer[[]member.Mark] // from earlier runs of the agent
 	causes  atomic.Pointer[[]diagnosis.Cause]
@@ -53,6 +55,7 @@ func (m *Monitor) checkedStatus(ctx context.Context, interactive bool) member.St
 	own := m.status.Status(ctx)
 	if found := <-failed; own.Health != nil {
 		own.Health.Failed, own.Health.Addresses = found, m.doctor.Addresses()
+		own.Health.Probes = m.probes.Report(ctx, interactive)
 	}
 	return own
 }
@@ -71,7 +74,13 @@ func (m *Monitor) Look(ctx context.Context, from agent.Caller, r agent.LookReque
 	if len(r.Reach) > 0 {
 		reply.Unreached = m.doctor.Unreached(ctx, from.Address, r.Reach[:min(len(r.Reach), 10)])
 	}
-	reply.Status = m.checkedStatus(ctx, r.Person)
+	var swept *member.Probes
+	if r.Sweep {
+		swept = m.probes.Sweep(ctx)
+	}
+	if reply.Status = m.checkedStatus(ctx, r.Person); swept != nil && reply.Status.Health != nil {
+		reply.Status.Health.Probes = swept
+	}
 	return reply, err
 }
 

@@ -74,7 +74,7 @@ func (m *Monitor) suspectsProblem(ctx context.Context, missing bool) bool {
 	failed, own := m.failedChecks(ctx, seam.Asked{}), m.Board.Read()
 	own.Network = m.status.link.complete(own.Network, m.Now())
 	return len(failed) > 0 || diagnosis.SuspectsLink(own) || own.Phase != member.Ready || own.States().Restoring || m.status.system.FullDisk() != "" || missing ||
-		slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
+		m.probes.Suspects(ctx) || slices.ContainsFunc(own.Network.Peers, func(p member.PeerStatus) bool { return p.State != "established" })
 }
 
 func (m *Monitor) show(ctx context.Context, cause string) {

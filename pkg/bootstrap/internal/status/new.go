@@ -3,6 +3,7 @@ package status
 import (
 	"context"
 
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/probes"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
@@ -23,6 +24,7 @@ type Deps struct {
 	Roles      roleProblems
 	Spec       *rollout.SpecState
 	Upkeep     *turns.Service
+	Probes     *probes.Prober
 
 	JoinPolicy     func() *member.DoorStatus
 	RestoreProblem func() string
@@ -68,7 +70,7 @@ func New(s *session.Session, d Deps) Components {
 	}
 	return Components{
 		Reporter: r,
-		Monitor:  &Monitor{Session: s, status: r, doctor: d.Doctor, speaker: d.Speaker, upkeep: d.Upkeep},
+		Monitor:  &Monitor{Session: s, status: r, doctor: d.Doctor, speaker: d.Speaker, upkeep: d.Upkeep, probes: d.Probes},
 		Node:     &NodeWatcher{Session: s, nodes: d.Kubernetes, speaker: d.Speaker, removed: d.Removed, expired: d.Expired},
 	}
 }

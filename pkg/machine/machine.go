@@ -65,6 +65,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
+		Probes:       bootstrap.ProbeHost{Pressure: cpuPressure, Unproxied: unproxied(c.Spec.Kubernetes)},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,

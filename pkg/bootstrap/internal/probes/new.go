@@ -3,9 +3,11 @@ package probes
 import (
 	"context"
 	"net/netip"
+	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
@@ -37,41 +39,74 @@ type Source interface {
 	Sweep(ctx context.Context) []member.Probe
 }
 
-// SweepTimeout bounds a sweep. Paths that have no verdict by then are skipped.
-const SweepTimeout = 20 * time.Second
+const (
+	// maxTracked bounds the peers that are probed faster because of a loss.
+	maxTracked = 12
+	// maxComplaints bounds the servers that may keep probing this one because of a loss.
+	maxComplaints = 16
+	// complaintTime is how long another server's report of a failing path is valid.
+	complaintTime = 15 * time.Second
+	// replyTime is how long a round waits for replies. A later reply only causes a closer look.
+	replyTime = time.Second
+	// callTimeout bounds a call to another agent.
+	callTimeout = 5 * time.Second
+)
 
 // Prober probes the data path from this server.
 type Prober struct {
 	*session.Session
-	deps Deps
+	deps     Deps
+	services []probe.Target
+
+	wake, wakeInspector chan struct{}
+	tracked, sweeping   chan struct{} // semaphores
+	// verifying is set once upkeep has done its task, and is only waiting for the probes. Their failures
+	// are then reported.
+	verifying atomic.Bool
+
+	mu         sync.Mutex
+	active     bool // Run is running
+	pod        *pod // nil while there is none
+	state      probe.PodState
+	detail     string
+	full       bool                 // the node has no room for the pod
+	peers      map[string]peerPod   // by instance
+	worked     map[member.Path]bool // the Services that have answered this pod
+	recent     []member.Probe       // since the start of the latest round
+	visits     map[string]*visit    // by instance, or by path for a Service
+	complaints map[string]complaint // by instance and path
+	findings   []member.Finding
+	names      map[string]string // by instance, from the member list
+	namesRead  time.Time
+}
+
+// pod is a running probe pod. It does not change.
+type pod struct {
+	probe.Sockets
+	addresses []netip.Addr
+	mtu       int
+}
+
+// complaint is another server's report of a failing path to this one.
+type complaint struct {
+	peer seam.Peer
+	name string
+	path member.Path
+	at   time.Time
 }
 
 // New returns a Prober, which reports nothing until it runs.
-func New(s *session.Session, d Deps) *Prober { return &Prober{Session: s, deps: d} }
-
-// Run probes until ctx is done.
-func (p *Prober) Run(context.Context) error { return nil }
-
-// Report returns the latest results from memory, or nil if this server does not probe.
-func (p *Prober) Report(context.Context, bool) *member.Probes { return nil }
-
-// Sweep probes every path and every peer once.
-func (p *Prober) Sweep(context.Context) *member.Probes { return nil }
-
-// Verify probes now, and returns an error if a path from or to this server fails.
-func (p *Prober) Verify(context.Context, time.Time) error { return nil }
-
-// Sockets returns the sockets inside the probe pod, or nil while there is no pod.
-func (p *Prober) Sockets() probe.Sockets { return nil }
-
-// Suspects reports whether a probe fails, or the probe pod is missing.
-func (p *Prober) Suspects(context.Context) bool { return false }
-
-// RequestInspection tells a server that a probe of it fails, so that it looks for local causes during
-// the next 15 seconds.
-func (p *Prober) RequestInspection(context.Context, agent.Peer, member.Path) error { return nil }
-
-// Probe serves another server's request about the probe pod.
-func (p *Prober) Probe(context.Context, agent.Caller, agent.ProbeRequest) (agent.ProbeReply, error) {
-	return agent.ProbeReply{}, agent.ErrNotReady
+func New(s *session.Session, d Deps) *Prober {
+	if d.Pressure == nil {
+		d.Pressure = func() float64 { return 0 }
+	}
+	if d.Unproxied == nil {
+		d.Unproxied = func(netip.Addr) bool { return false }
+	}
+	return &Prober{
+		Session: s, deps: d, services: probe.Services(s.Cluster.Spec.Kubernetes),
+		wake: make(chan struct{}, 1), wakeInspector: make(chan struct{}, 1),
+		tracked: make(chan struct{}, maxTracked), sweeping: make(chan struct{}, 1),
+		peers: map[string]peerPod{}, worked: map[member.Path]bool{}, visits: map[string]*visit{}, complaints: map[string]complaint{},
+	}
 }

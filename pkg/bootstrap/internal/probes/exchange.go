@@ -1,0 +1,117 @@
+package probes
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mustermetal/muster/pkg/agent"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/internal/probe"
+	"github.com/mustermetal/muster/pkg/member"
+)
+
+// flightTime is how long a packet may take to arrive before its target is asked about it.
+const flightTime = 300 * time.Millisecond
+
+// exchange sends the attempts to one subject.
+type exchange struct {
+	*Prober
+	own      *pod
+	peer     seam.Peer
+	why      purpose
+	complain bool // tell the peer that the path is failing
+	unheard  bool // the peer answers echoes, but did not answer the previous call
+}
+
+// attempt sends the next packets of all tracks. If they say nothing about the path, skip is the reason.
+func (e *exchange) attempt(ctx context.Context, tracks []*probe.Track) (attempts []probe.Attempt, skip string) {
+	all := probe.Attempt{Start: e.Now()}
+	var counts []int
+	for _, t := range tracks {
+		packets := t.Packets()
+		all.Packets, counts = append(all.Packets, packets...), append(counts, len(packets))
+	}
+	if e.peer.Inst == "" {
+		all.Replies = e.toService(ctx, tracks[0], all.Packets)
+	} else if skip = e.toPod(ctx, tracks, &all); skip != "" {
+		return nil, skip
+	}
+	all.End = e.Now()
+	for _, n := range counts {
+		one := all
+		one.Packets, one.Replies, all.Packets, all.Replies = all.Packets[:n], all.Replies[:n], all.Packets[n:], all.Replies[n:]
+		attempts = append(attempts, one)
+	}
+	return attempts, ""
+}
+
+func (e *exchange) toService(ctx context.Context, t *probe.Track, packets []probe.Packet) []probe.Reply {
+	if e.deps.Unproxied(t.Address.Addr()) { // the packets would leave the cluster by the default route
+		return slices.Repeat([]probe.Reply{{Outcome: probe.Unreachable, Detail: "kube-proxy has no rules on this server"}}, len(packets))
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.Wait(e.deps.Pressure()))
+	defer cancel()
+	return e.own.Probe(ctx, packets)
+}
+
+// toPod keeps listening while it asks the peer which echoes have arrived. The peer answers all waiting
+// echoes before it responds, so an echo that is still missing afterwards is lost, however slow either
+// agent is.
+func (e *exchange) toPod(ctx context.Context, tracks []*probe.Track, a *probe.Attempt) (skip string) {
+	request := agent.ProbeRequest{Echoes: setIDs(a.Packets), Once: e.why == sweeping}
+	if e.complain {
+		request.Failing = member.PathPod
+	}
+	listening, stop := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		a.Replies = e.own.Probe(listening, a.Packets)
+	}()
+	defer func() { stop(); <-done }()
+	if await(done, flightTime) && probe.AllAnswered(a.Replies) {
+		return ""
+	}
+
+	calling, asked := ctx, e.Now()
+	if e.unheard {
+		var cancel context.CancelFunc
+		calling, cancel = context.WithTimeout(ctx, flightTime)
+		defer cancel()
+	}
+	k, reply := e.ask(calling, e.own, e.peer, request, e.why == confirming)
+	if !k.silent {
+		await(done, probe.Patient(flightTime, e.deps.Pressure())+min(e.Now().Sub(asked), time.Second))
+	}
+	stop()
+	<-done
+	// A link that drops large packets also stalls the call.
+	if e.unheard = k.silent && probe.Responsive(a.Packets, a.Replies); e.unheard || ctx.Err() != nil {
+		return ""
+	}
+	if k = e.remember(e.peer, k); k.skip != "" {
+		return k.skip
+	}
+	targets := k.targets(e.own)
+	if !slices.EqualFunc(targets, tracks, func(t probe.Target, was *probe.Track) bool { return t.Address == was.Address && t.Size >= was.Size }) {
+		return "its probe pod has changed"
+	}
+	if reply.Crowded {
+		return "other servers already report that it is unreachable"
+	}
+	a.Asked, a.Arrived = true, reply.Arrived
+	return ""
+}
+
+// await reports whether done was closed in time.
+func await(done <-chan struct{}, timeout time.Duration) bool {
+	timer := time.NewTimer(timeout)
+	defer timer.Stop()
+	select {
+	case <-done:
+		return true
+	case <-timer.C:
+		return false
+	}
+}

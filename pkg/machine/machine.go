@@ -22,6 +22,7 @@ import (
 	"github.com/mustermetal/muster/pkg/firewall"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/probehost"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/systemd"
 	"github.com/mustermetal/muster/pkg/tpm"
@@ -65,7 +66,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
-		Probes:       bootstrap.ProbeHost{Pressure: cpuPressure, Unproxied: unproxied(c.Spec.Kubernetes)},
+		Probes:       bootstrap.ProbeHost{Pressure: probehost.Pressure, Unproxied: probehost.Unproxied(c.Spec.Kubernetes)},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,

@@ -103,7 +103,10 @@ func TestVerify(t *testing.T) {
 			if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
-			if c.name == "DNS" { // the gate reads this, to uncordon the node for CoreDNS
+			if c.name == "DNS" {
+				if failure, _ := errors.AsType[probe.PathError](err); failure.Path != member.PathDNS {
+					t.Errorf("the gate cannot tell that only DNS fails: %#v", err)
+				}
 				w.pass(5 * time.Second)
 				if r := s.Report(t.Context(), false); r.State != member.ProbesRunning || !slices.ContainsFunc(r.Results, failed) {
 					t.Errorf("status does not show why upkeep is waiting: %+v", r)

@@ -3,7 +3,6 @@ package probes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -20,9 +20,9 @@ import (
 const verifyTimeout = 20 * time.Second
 
 // Verify probes the Services and some peers now, and asks those peers to probe this server. It includes
-// the peers that have reported a failing path to this server after since. It returns an error that names
-// a failing path. A peer that also cannot reach other servers is ignored if another peer works, so that
-// one faulty server does not block everyone's upkeep.
+// the peers that have reported a failing path to this server after since. A failing path is returned as a
+// probe.PathError, and DNS only if the other paths work. A peer that also cannot reach other servers is
+// ignored if another peer works, so that one faulty server does not block everyone's upkeep.
 func (p *Prober) Verify(ctx context.Context, since time.Time) error {
 	if p.deps.Pod == nil || !p.Cluster.Spec.Network.Probing() {
 		return nil
@@ -107,7 +107,8 @@ func firstFailure(from string, results []member.Probe) error {
 			continue
 		}
 		how := slices.DeleteFunc([]string{string(r.Failure), string(r.Only), r.Detail}, func(s string) bool { return s == "" })
-		return errors.New(session.Sanitise(fmt.Sprintf("the %s probe from %s to %s (%s) is failing: %s", r.Path, from, r.To, r.Address, strings.Join(how, ", ")), 2*maxDetail))
+		text := fmt.Sprintf("the %s probe from %s to %s (%s) is failing: %s", r.Path, from, r.To, r.Address, strings.Join(how, ", "))
+		return probe.PathError{Path: r.Path, Text: session.Sanitise(text, 2*maxDetail)}
 	}
 	return nil
 }

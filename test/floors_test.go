@@ -96,7 +96,7 @@ func owner(pkg string) string {
 }
 
 // features are the packages of the agent. Each may import only those before it.
-var features = []string{"seam", "session", "drain", "turns", "rollout", "onlink", "routing", "elasticip", "endpoint", "joinpolicy", "membership", "formation", "upkeep", "apply", "etcdrestore", "servingcerts", "allowlist", "probes", "status"}
+var features = []string{"seam", "session", "drain", "turns", "rollout", "onlink", "routing", "elasticip", "endpoint", "joinpolicy", "membership", "formation", "upkeep", "apply", "etcdrestore", "servingcerts", "kubeprobes", "systempods", "allowlist", "probes", "status"}
 
 func TestFeaturesImportInOrder(t *testing.T) {
 	const internal = "pkg/bootstrap/internal/"

@@ -21,6 +21,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/servingcerts"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/status"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/systempods"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/upkeep"
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -71,6 +72,8 @@ type Machine struct {
 	AdminAPI func() (*kubeapi.API, error)
 	// LocalEndpoint is used only if the cluster has a local endpoint.
 	LocalEndpoint seam.LocalEndpoint
+	// KubeHost may be nil, which disables the checks of system pods, kubelets and LoadBalancer addresses.
+	KubeHost seam.KubeHost
 }
 
 // Agent is one run of the agent. Each feature is a package under internal/.
@@ -86,6 +89,7 @@ type Agent struct {
 	link       *onlink.Controller
 	allowlist  *allowlist.Keeper
 	endpoint   *endpoint.Follower
+	systemPods *systempods.Watcher
 	joinPolicy joinpolicy.Components
 	membership membership.Components
 	formation  formation.Components
@@ -127,6 +131,7 @@ func New(m Machine) *Agent {
 		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, StopLink: a.link.Stop, EtcdDiverged: etcdDiverged,
 	})
 	a.endpoint = endpoint.New(s, endpoint.Deps{Host: m.LocalEndpoint})
+	a.systemPods = systempods.New(s, systempods.Deps{Host: m.KubeHost})
 	a.joinPolicy = joinpolicy.New(s, joinpolicy.Deps{TPM: m.TPM})
 	a.membership = membership.New(s, membership.Deps{
 		Journal: m.Journal, Policy: a.joinPolicy.Policy, Etcd: k, Nodes: k, Join: k, Kubeadm: k,
@@ -145,7 +150,7 @@ func New(m Machine) *Agent {
 	a.allowlist = allowlist.New(s, allowlist.Deps{Firewall: m.Firewall, Store: m.Allowlist})
 	a.serving = servingcerts.New(s, servingcerts.Deps{AdminAPI: m.AdminAPI})
 	a.status = status.New(s, status.Deps{
-		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k,
+		Network: m.Network, System: host.System, Etcd: host.Etcd, Doctor: m.Doctor, Kubernetes: k, SystemPods: a.systemPods.Failed,
 		Speaker: addressUnits{a.routing.Announcer, a.link}, Roles: a.membership.Roles, Spec: a.rollout.Spec, Upkeep: a.turns.Service,
 		JoinPolicy: a.joinPolicy.Policy.Status, RestoreProblem: a.restore.Roster.Problem,
 		Removed: a.membership.Leaver.IsRemoved, Expired: a.upkeep.Certificates.Expired, Probes: a.prober,

@@ -151,6 +151,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 			a.elasticIPs.Go(func() { a.link.Run(ctx, false) })
 		}
 		a.elasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
+		work.Go(func() error { return a.systemPods.Run(ctx, controlPlane) })
 		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
 		work.Go(func() error { return a.upkeep.Certificates.Run(ctx, d, role) })
 		work.Go(func() error { return a.upkeep.Scheduler.Run(ctx) })

@@ -22,6 +22,7 @@ import (
 	"github.com/mustermetal/muster/pkg/firewall"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/kubehost"
 	"github.com/mustermetal/muster/pkg/machine/internal/probehost"
 	"github.com/mustermetal/muster/pkg/network"
 	"github.com/mustermetal/muster/pkg/systemd"
@@ -87,6 +88,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Program:      newProgram(c, have, units),
 		Outward:      events.For(c.Spec, log),
 		AdminAPI:     openAdminAPI,
+		KubeHost:     kubehost.New("/"),
 		Settle:       func(d device.Device) (bootstrap.Settled, error) { return id.settle(d) },
 		Connect: func(ctx context.Context, self bootstrap.Self, server *bootstrap.Server) (bootstrap.Fabric, error) {
 			_, fabric, err := connect(ctx, layout.PKI, layout.Revoked, c, have, restores, log, self, server)

@@ -40,7 +40,7 @@ func (m *Monitor) failedChecks(ctx context.Context, how seam.Asked) []member.Che
 	if m.HasNode() && own.Phase != member.Leaving && own.Phase != member.Left {
 		p.Role = own.Role
 	}
-	return m.doctor.Failed(ctx, p, how)
+	return slices.Concat(m.doctor.Failed(ctx, p, how), m.status.systemPods())
 }
 
 // checkedStatus returns this server's status, including its failed checks.

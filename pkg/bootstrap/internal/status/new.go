@@ -28,6 +28,7 @@ type Deps struct {
 
 	JoinPolicy     func() *member.DoorStatus
 	RestoreProblem func() string
+	SystemPods     func() []member.Check // the failed checks of system pods
 	// Removed reports whether the cluster has removed this server.
 	Removed func(context.Context, election.Decree) (bool, error)
 	// Expired names an expired certificate that explains a failed request, or returns "".
@@ -66,7 +67,7 @@ type Components struct {
 func New(s *session.Session, d Deps) Components {
 	r := &Reporter{
 		Session: s, network: d.Network, kubernetes: d.Kubernetes, system: d.System, etcd: d.Etcd,
-		spec: d.Spec, roles: d.Roles, joinPolicy: d.JoinPolicy, restoreProblem: d.RestoreProblem,
+		spec: d.Spec, roles: d.Roles, joinPolicy: d.JoinPolicy, restoreProblem: d.RestoreProblem, systemPods: d.SystemPods,
 	}
 	return Components{
 		Reporter: r,

@@ -29,6 +29,7 @@ type Reporter struct {
 	spec           *rollout.SpecState
 	roles          roleProblems
 	restoreProblem func() string
+	systemPods     func() []member.Check
 	joinPolicy     func() *member.DoorStatus
 	system         seam.System
 	etcd           seam.EtcdData

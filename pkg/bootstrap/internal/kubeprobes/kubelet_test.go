@@ -70,6 +70,12 @@ func (c *fakeCluster) get(name string, count *int) fault {
 	return healthy
 }
 
+func (c *fakeCluster) count(counter *int) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return *counter
+}
+
 func (c *fakeCluster) ping(ctx context.Context, name string) error {
 	c.get(name, &c.inFlight)
 	defer func() { c.mu.Lock(); c.inFlight--; c.mu.Unlock() }()
@@ -268,8 +274,8 @@ func TestKubeletCostIsBounded(t *testing.T) {
 		c := newCluster(1000)
 		s := c.start(t)
 		pass(100*roundInterval + time.Second)
-		if c.pings != 100 || c.syns > 400 {
-			t.Errorf("100 idle rounds took %d requests and %d SYNs", c.pings, c.syns)
+		if c.count(&c.pings) != 100 || c.count(&c.syns) > 400 {
+			t.Errorf("100 idle rounds took %d requests and %d SYNs", c.count(&c.pings), c.count(&c.syns))
 		}
 		for range 60 { // bootstrap status --watch
 			if n := len(s.Results(t.Context(), true)); n > maxResults {
@@ -277,8 +283,8 @@ func TestKubeletCostIsBounded(t *testing.T) {
 			}
 			pass(time.Second)
 		}
-		if c.pings < 1100 || c.pings > 1120 || c.peak > parallel+1 {
-			t.Errorf("a person caused %d requests, %d at once", c.pings-100, c.peak)
+		if c.count(&c.pings) < 1100 || c.count(&c.pings) > 1120 || c.count(&c.peak) > parallel+1 {
+			t.Errorf("a person caused %d requests, %d at once", c.count(&c.pings)-100, c.count(&c.peak))
 		}
 		for _, n := range c.nodes {
 			c.set(n.name, func(f *fault) { f.syn = probe.Reset })
@@ -288,9 +294,9 @@ func TestKubeletCostIsBounded(t *testing.T) {
 			t.Errorf("the search widened to %d nodes", n)
 		}
 		pass(10 * time.Minute)
-		before := c.syns
+		before := c.count(&c.syns)
 		pass(20 * roundInterval)
-		if n := c.syns - before; n > 20*2*parallel {
+		if n := c.count(&c.syns) - before; n > 20*2*parallel {
 			t.Errorf("20 rounds took %d SYNs while all nodes fail", n)
 		}
 	})

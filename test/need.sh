@@ -22,6 +22,7 @@ bird                      bird2                  tests announce routes to a BIRD
 /usr/lib/frr/bgpd         frr                    tests announce routes to an FRR router
 nft                       nftables               tests send packets through a real firewall
 iptables                  iptables               tests run the start hook of flannel against a DROP policy
+ethtool                   ethtool                tests switch off checksum offload
 openssl                   openssl                tests compare certificates with another implementation
 curl                      curl                   tests run the fetch script with curl
 wget                      wget                   tests run the fetch script with wget

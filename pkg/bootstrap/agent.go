@@ -12,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/etcdrestore"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/formation"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/joinpolicy"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/kubeprobes"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/membership"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/onlink"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/probes"
@@ -97,6 +98,7 @@ type Agent struct {
 	restore    etcdrestore.Components
 	serving    *servingcerts.Service
 	prober     *probes.Prober
+	kubeProbes *kubeprobes.Probes
 	status     status.Components
 }
 
@@ -116,8 +118,9 @@ func New(m Machine) *Agent {
 	servers := func(ctx context.Context) []member.Status { return a.status.Reporter.Servers(ctx) }
 	etcdDiverged := func(ctx context.Context) bool { return a.restore.Repair.Diverged(ctx) }
 
-	a.prober = probes.New(s, probes.Deps{Host: m.Probes, Leaving: func() bool { return m.Journal.Done(StepLeaving) }})
-	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk})
+	a.kubeProbes = kubeprobes.New(s, kubeprobes.Deps{Host: m.KubeHost, Services: k, Prober: func() kubeprobes.Prober { return a.prober }})
+	a.prober = probes.New(s, probes.Deps{Host: m.Probes, Sources: []probes.Source{a.kubeProbes}, Leaving: func() bool { return m.Journal.Done(StepLeaving) }})
+	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk, Verify: a.prober.Verify})
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
 		Turns: host.Turns,
@@ -125,7 +128,7 @@ func New(m Machine) *Agent {
 	a.link = onlink.New(s, onlink.Deps{Link: m.Link, Health: m.Health, EtcdDiverged: etcdDiverged})
 	a.routing = routing.New(s, routing.Deps{
 		Network: m.Network, Firewall: m.Firewall, Speaker: m.Speaker, Link: a.link, Journal: m.Journal,
-		Pods: k, Services: k, Assigner: m.Assigner, Servers: servers,
+		Pods: k, Services: a.kubeProbes.SharedWatch(), Assigner: m.Assigner, Servers: servers,
 	})
 	a.elasticIPs = elasticip.New(s, elasticip.Deps{
 		Network: m.Network, Speaker: m.Speaker, Health: m.Health, Pods: k, StopSpeaker: a.routing.Announcer.Stop, StopLink: a.link.Stop, EtcdDiverged: etcdDiverged,

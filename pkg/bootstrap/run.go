@@ -160,6 +160,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 		}
 		work.Go(func() error { return a.upkeep.Snapshots.Run(ctx) })
 		work.Go(func() error { return a.prober.Run(ctx) })
+		work.Go(func() error { return a.kubeProbes.Run(ctx, controlPlane) })
 		work.Go(func() error { return a.status.Node.ApplyLabels(ctx, role) })
 		err = a.status.Node.Run(ctx)
 	}

@@ -104,7 +104,8 @@ func Of(servers []member.Status, listed bool) []Cause {
 	d.link(servers, addresses)
 	d.checks(servers, "default-route", "forwarding", "connection-table", "endpoint-hosts")
 	if !d.down {
-		d.checks(servers, "pod-network", "controller-manager", "scheduler")
+		d.checks(servers, "controller-manager", "scheduler", "system-pod", "pod-network", "kube-proxy")
+		d.dnsPods(planes)
 	}
 	if len(d.causes) == 0 && slices.ContainsFunc(planes, func(s member.Status) bool { return s.Phase == member.Ready && !busy(s) }) {
 		d.checks(servers, "endpoint")

@@ -18,11 +18,10 @@ const (
 	ProbePod     Kind = "probe-pod"
 	ClusterIP    Kind = "cluster-ip"
 	ClusterDNS   Kind = "cluster-dns"
+	DNSPods      Kind = "cluster-dns-pods"
 	KubeletPath  Kind = "kubelet-path"
 	LoadBalancer Kind = "load-balancer"
 )
-
-const checkDNSPods = "cluster-dns-pods"
 
 // upkeepPatience is how long a probe may fail on a server that is restarting its components.
 const upkeepPatience = 2 * time.Minute
@@ -53,12 +52,33 @@ func (d *diagnosis) probes(servers []member.Status) {
 	}
 	p.service(member.PathClusterIP, ClusterIP, "the cluster IP", "Pods there cannot use Services or the Kubernetes API.",
 		"Check kube-proxy with kubectl -n kube-system logs -l k8s-app=kube-proxy, and allow traffic from pods to TCP port 6443 on the control planes.")
-	if !slices.ContainsFunc(d.causes, func(c Cause) bool { return c.Kind == checkDNSPods }) {
+	if !slices.ContainsFunc(d.causes, func(c Cause) bool { return c.Kind == DNSPods }) {
 		p.service(member.PathDNS, ClusterDNS, "the cluster DNS", "Name lookups in pods fail or time out.",
 			"Check CoreDNS with kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide, and look for a NetworkPolicy or firewall rule that blocks port 53.")
 	}
 	p.kubelets()
 	p.loadBalancers()
+}
+
+// ProbeFault returns a failed check if the probes blame this server. The servers whose probes merely
+// cannot reach it are not at fault.
+func ProbeFault(causes []Cause, server string) (member.Check, bool) {
+	for _, c := range causes {
+		if slices.Contains([]Kind{PodTraffic, ProbePod, ClusterIP, ClusterDNS, KubeletPath, LoadBalancer}, c.Kind) && slices.Contains(c.Servers, server) {
+			return member.Check{Name: "probes", State: member.CheckFail, Text: "probes are failing", Code: c.Code, Runbook: c.Runbook}, true
+		}
+	}
+	return member.Check{}, false
+}
+
+// dnsPods reports a check that every control plane runs, but that is about the whole cluster.
+func (d *diagnosis) dnsPods(planes []member.Status) {
+	for _, s := range planes {
+		if c, fails := failing(s, string(DNSPods)); fails && !busy(s) {
+			d.add(DNSPods, nil, fmt.Sprintf("All servers: %s %s. %s", c.Text, firstSeen(c.Since), c.Remedy))
+			return
+		}
+	}
 }
 
 func probesOf(s member.Status) member.Probes {
@@ -159,29 +179,32 @@ func (p dataPath) loadBalancers() {
 func (p dataPath) report(kind Kind, culprits, suspects []member.Status, failing []result, fact, effect, remedy string) {
 	since := slices.MinFunc(failing, func(a, b result) int { return a.Since.Compare(b.Since) }).Since
 	code, text := member.Code(kind), fmt.Sprintf("%s %s.", fact, firstSeen(since))
-	if f, on := fittingFinding(suspects, failing[0].Path, affected(failing)); len(on) > 0 {
+	switch f, on := fittingFinding(suspects, failing[0].Path, affected(failing)); {
+	case len(on) == 0:
+	case f.Uncertain:
+		remedy = printable(f.Remedy) + " Otherwise: " + remedy
+		text += fmt.Sprintf(" Possible cause on %s: %s.", names(on), printable(f.Text))
+	default:
 		code, remedy = f.Code, printable(f.Remedy)
-		text += fmt.Sprintf(" Likely cause on %s: %s.", names(on), printable(f.Text))
+		text += fmt.Sprintf(" Cause on %s: %s.", names(on), printable(f.Text))
 	}
 	p.addCoded(kind, code, culprits, text+" "+effect+" "+remedy)
 }
 
-// fittingFinding returns the first finding that fits a failure, and the servers that report the same.
-func fittingFinding(suspects []member.Status, path member.Path, only member.Affected) (member.Finding, []member.Status) {
+// fittingFinding returns the most certain finding that fits a failure, and the servers that report it.
+func fittingFinding(suspects []member.Status, path member.Path, only member.Affected) (best member.Finding, on []member.Status) {
 	for _, s := range suspects {
 		for _, f := range probesOf(s).Findings {
-			if !slices.Contains(f.Paths, path) || f.Only != "" && f.Only != only {
-				continue
+			switch {
+			case !slices.Contains(f.Paths, path) || f.Only != "" && f.Only != only:
+			case len(on) == 0 || best.Uncertain && !f.Uncertain:
+				best, on = f, []member.Status{s}
+			case f.Text == best.Text && !slices.ContainsFunc(on, func(o member.Status) bool { return o.Name == s.Name }):
+				on = append(on, s)
 			}
-			seen := map[string]bool{}
-			return f, where(suspects, func(o member.Status) bool {
-				repeated := seen[o.Name]
-				seen[o.Name] = true
-				return !repeated && slices.ContainsFunc(probesOf(o).Findings, func(g member.Finding) bool { return g.Text == f.Text })
-			})
 		}
 	}
-	return member.Finding{}, nil
+	return best, on
 }
 
 // affected returns the part of the traffic that most of the results name.

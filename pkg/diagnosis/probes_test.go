@@ -84,6 +84,7 @@ func TestProbePatterns(t *testing.T) {
 	upkeep := func(s servers) { s[3].Upkeep.State = member.UpkeepRunning }
 	filter := member.Finding{Code: "packet-filter", Text: "a rule\x1b drops it", Remedy: "Delete it.", Paths: []member.Path{member.PathPod, member.PathKubelet}}
 	mtu := member.Finding{Code: "mtu", Text: "eth0 has MTU 1300", Paths: []member.Path{member.PathPod}, Only: member.OnlyLarge}
+	offload := member.Finding{Code: "checksum-offload", Text: "offload is on", Paths: []member.Path{member.PathPod}, Uncertain: true}
 	dns := member.Probe{Path: member.PathDNS, Address: netip.MustParseAddr("10.96.0.10"), Failure: member.NoReply}
 	someDNS, clusterIP := dns, dns
 	someDNS.Only, clusterIP.Path = member.OnlySome, member.PathClusterIP
@@ -107,8 +108,14 @@ func TestProbePatterns(t *testing.T) {
 		{"two servers", 2, probeAllPods(func(int, int) bool { return true }, member.Probe{}), "[pod-traffic]", "n0, n1: pod traffic between n0 and n1"},
 		{"two racks", 5, probeAllPods(func(from, to int) bool { return from < 3 != (to < 3) }, member.Probe{}), "[pod-traffic]", "n3, n4 (all servers in 10.0.0.4/31): pod traffic to and from"},
 		{"everywhere", 5, probeAllPods(func(int, int) bool { return true }, member.Probe{}), "[pod-traffic]", "All servers: pod traffic between these servers"},
-		{"large packets", 5, then(probeAllPods(touches3, member.Probe{Only: member.OnlyLarge, Largest: 1250}), finds(3, mtu)), "[mtu]", "only packets larger than 1250 bytes (first seen Jan 3 02:09:50 UTC). Likely cause on n3: eth0 has MTU 1300."},
-		{"a finding that does not fit is left out", 5, then(cut3, finds(3, mtu), finds(3, filter)), "[packet-filter]", "Likely cause on n3: a rule  drops it. Requests to pods and Services fail. Delete it."},
+		{"large packets", 5, then(probeAllPods(touches3, member.Probe{Only: member.OnlyLarge, Largest: 1250}), finds(3, mtu)), "[mtu]", "only packets larger than 1250 bytes (first seen Jan 3 02:09:50 UTC). Cause on n3: eth0 has MTU 1300."},
+		{"a finding that does not fit is left out", 5, then(cut3, finds(3, mtu), finds(3, filter)), "[packet-filter]", "Cause on n3: a rule  drops it. Requests to pods and Services fail. Delete it."},
+		{"a suspicion", 5, then(cut3, finds(3, offload)), "[pod-traffic]", "Possible cause on n3: offload is on."},
+		{"a certain finding comes before a suspicion", 5, then(probeAllPods(func(from, to int) bool { return from+to == 7 }, member.Probe{}), finds(3, offload), finds(4, filter)), "[packet-filter]", "Cause on n4"},
+		{"no CoreDNS pod", 5, then(fail(dns, 0, 1), func(s servers) {
+			s[0].Role, s[0].Health.Failed = member.ControlPlane, []member.Check{{Name: "cluster-dns-pods", Text: "no pods"}}
+			s[0].Health.Etcd = &member.EtcdStatus{Leader: true}
+		}), "[cluster-dns-pods]", "All servers: no pods"},
 		{"a finding on another server is left out", 5, then(cut3, finds(1, filter)), "[pod-traffic]", "n3: "},
 		{"a finding without a failure", 5, finds(1, filter), "[]", ""},
 		{"one family", 5, then(

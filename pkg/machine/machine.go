@@ -22,6 +22,7 @@ import (
 	"github.com/mustermetal/muster/pkg/firewall"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/causes"
 	"github.com/mustermetal/muster/pkg/machine/internal/kubehost"
 	"github.com/mustermetal/muster/pkg/machine/internal/probehost"
 	"github.com/mustermetal/muster/pkg/network"
@@ -60,6 +61,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	if err := errors.Join(os.RemoveAll(layout.SnapshotWork), restores.Discard()); err != nil { // left by a power loss
 		log.Warn("cannot remove an unencrypted snapshot", "error", err)
 	}
+	inspector := &nodeInspector{}
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,
 		Notify:       func(text string) { notifyOnce(log, systemd.Status(text)) },
@@ -67,7 +69,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
-		Probes:       bootstrap.ProbeHost{Pressure: probehost.Pressure, Unproxied: probehost.Unproxied(c.Spec.Kubernetes)},
+		Probes:       bootstrap.ProbeHost{Pod: newProbePod(c.Spec, units), Inspect: inspector.Inspect, Pressure: probehost.Pressure, Unproxied: probehost.Unproxied(c.Spec.Kubernetes)},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,
@@ -91,6 +93,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		KubeHost:     kubehost.New("/"),
 		Settle:       func(d device.Device) (bootstrap.Settled, error) { return id.settle(d) },
 		Connect: func(ctx context.Context, self bootstrap.Self, server *bootstrap.Server) (bootstrap.Fabric, error) {
+			inspector.Store(causes.New(c.Spec, self.Node.Name))
 			_, fabric, err := connect(ctx, layout.PKI, layout.Revoked, c, have, restores, log, self, server)
 			fabric.State = id
 			fabric.GoStands = func(epoch uint64) error { return writeGoStands(layout.GoStands, self.Inst, epoch) }

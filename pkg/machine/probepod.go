@@ -2,12 +2,15 @@ package machine
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/causes"
 	"github.com/mustermetal/muster/pkg/machine/internal/probepod"
+	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/systemd"
 )
 
@@ -22,3 +25,15 @@ func newProbePod(spec cluster.Spec, units *systemd.Manager) probe.Pod {
 // PassProbeSockets opens sockets in the probe pod, and passes them to the agent. It runs in
 // muster-probe.service.
 func PassProbeSockets() error { return probepod.PassSockets(layout.ProbeRequest) }
+
+// nodeInspector looks for the local causes of failing probes, once the node's name is known.
+type nodeInspector struct {
+	atomic.Pointer[causes.Inspector]
+}
+
+func (n *nodeInspector) Inspect(ctx context.Context, t probe.Traffic) []member.Finding {
+	if i := n.Load(); i != nil {
+		return i.Inspect(ctx, t)
+	}
+	return nil
+}

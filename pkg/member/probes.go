@@ -51,6 +51,7 @@ type Probe struct {
 	// To is a server's name for pod and kubelet, and a Service's namespace/name otherwise.
 	To      string     `json:"to"`
 	Address netip.Addr `json:"address,omitzero"`
+	Port    uint16     `json:"port,omitempty"` // of a LoadBalancer address
 	// Failure is empty if the path works. It is set only after repeated probes have confirmed it.
 	Failure Failure `json:"failure,omitempty"`
 	// Only is set if some probes of a failing path succeed.
@@ -95,6 +96,8 @@ type Finding struct {
 	Text   string `json:"text"`   // the fact, without the server's name or a final full stop
 	Remedy string `json:"remedy"` // in sentences
 	Paths  []Path `json:"paths"`  // the paths that it can break
+	// Uncertain is set if muster cannot tell whether the condition affects the probes.
+	Uncertain bool `json:"uncertain,omitempty"`
 	// Only is set if the condition can break only that part of the traffic.
 	Only Affected `json:"only,omitempty"`
 }

@@ -71,6 +71,7 @@ type kubelets struct {
 	api   localAPI
 	syn   func(context.Context, netip.AddrPort) probe.Reply
 	nodes func() []node
+	// agent is called only after a failure. It also makes the node look for a local cause.
 	agent func(context.Context, node) (member.Status, error)
 	// tunnelled is set if the API server has an egress selector, and so does not dial from this host.
 	tunnelled bool

@@ -110,6 +110,7 @@ func (l *loadBalancers) probe(ctx context.Context, f frontend) member.Probe {
 	l.mu.Unlock()
 	result := l.try(ctx, f, &state)
 	result.Path, result.To, result.Address = member.PathLoadBalancer, f.namespace+"/"+f.name, f.at.Addr()
+	result.Port = f.at.Port()
 	if result.Failure == "" && !result.Skipped {
 		state = frontendState{seen: state.seen, answered: time.Now()}
 	}

@@ -26,7 +26,15 @@ import (
 type Deps struct {
 	Host     seam.KubeHost // nil disables the probes
 	Services seam.ServiceWatch
-	Sockets  func() probe.Sockets // returns nil while there is no probe pod
+	Prober   func() Prober // a function, because the prober is constructed with these probes
+}
+
+// Prober owns the probe pod, and the calls about failing paths.
+type Prober interface {
+	// Sockets returns nil while there is no probe pod.
+	Sockets() probe.Sockets
+	// RequestInspection asks a peer to look for the local causes of a failing path.
+	RequestInspection(ctx context.Context, peer agent.Peer, path member.Path) error
 }
 
 // reporter is a running source.
@@ -46,7 +54,7 @@ type Probes struct {
 // New creates the probes.
 func New(s *session.Session, d Deps) *Probes {
 	return &Probes{session: s, deps: d, services: &loadBalancers{
-		sockets: d.Sockets, offset: rand.IntN(1 << 16),
+		sockets: func() probe.Sockets { return d.Prober().Sockets() }, offset: rand.IntN(1 << 16),
 		syn: func(ctx context.Context, to netip.AddrPort) probe.Reply { return d.Host.SYN(ctx, to) },
 		served: func() func(*services.Service, netip.Addr) bool {
 			return servedBy(s.Cluster.Spec.Network.Assigned(), s.Board.Read())
@@ -76,7 +84,7 @@ func (w sharedWatch) FollowServices(ctx context.Context, changed func([]services
 
 // Run probes until ctx is done. This server must be a node.
 func (p *Probes) Run(ctx context.Context, controlPlane bool) error {
-	if p.deps.Host == nil {
+	if p.deps.Host == nil || !p.session.Cluster.Spec.Network.Probing() {
 		return nil
 	}
 	var work sync.WaitGroup
@@ -153,7 +161,12 @@ func (p *Probes) kubelets() *kubelets {
 		agent: func(ctx context.Context, n node) (member.Status, error) {
 			ctx, cancel := context.WithTimeout(ctx, session.StatusTimeout)
 			defer cancel()
-			return s.Fabric.Calls.Status(ctx, agent.Peer{Inst: n.inst, Address: n.address})
+			peer := agent.Peer{Inst: n.inst, Address: n.address}
+			status, err := s.Fabric.Calls.Status(ctx, peer)
+			if err == nil && p.deps.Prober().RequestInspection(ctx, peer, member.PathKubelet) != nil {
+				s.Log.Debug("cannot request an inspection for a failing kubelet probe", "server", n.name)
+			}
+			return status, err
 		},
 	}
 }

@@ -139,6 +139,6 @@ func (p *Prober) describe(t *probe.Traffic, r member.Probe, node netip.Addr) {
 	case own >= 0:
 		t.Services = append(t.Services, p.services[own].Address)
 	case r.Address.IsValid():
-		t.Services = append(t.Services, netip.AddrPortFrom(r.Address, 0)) // a result has no port
+		t.Services = append(t.Services, netip.AddrPortFrom(r.Address, r.Port))
 	}
 }

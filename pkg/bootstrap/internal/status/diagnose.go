@@ -165,6 +165,9 @@ func (m *Monitor) diagnose(ctx context.Context, interactive bool) ([]member.Stat
 		if down && peer.States().NodeUnreadable {
 			all[i].Problem, all[i].Reported.NodeUnreadable = "", false // only a symptom of the outage
 		}
+		if cause, found := diagnosis.ProbeFault(causes, peer.Name); found && peer.Health != nil {
+			peer.Health.Failed = append(peer.Health.Failed, cause)
+		}
 		if peer.States().NodeNotReady && (down || diagnosis.Explains(causes, peer.Name)) {
 			all[i].Waiting = "this node to become Ready once the problem above is fixed"
 		}

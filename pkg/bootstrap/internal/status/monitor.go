@@ -95,7 +95,7 @@ func (m *Monitor) show(ctx context.Context, cause string) {
 func (m *Monitor) Measured(ctx context.Context) (own member.Status, causes []string) {
 	failed := m.failedChecks(ctx, seam.Asked{})
 	if own = m.status.Status(ctx); own.Health != nil {
-		own.Health.Failed = failed
+		own.Health.Failed, own.Health.Probes = failed, m.probes.Report(ctx, false)
 	}
 	if last := m.causes.Load(); last != nil {
 		for _, c := range *last {

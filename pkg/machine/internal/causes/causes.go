@@ -95,8 +95,6 @@ type finding struct {
 func (i *Inspector) Inspect(ctx context.Context, t probe.Traffic) []member.Finding {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	// Without its port, a Service cannot be followed through the rules.
-	t.Services = slices.DeleteFunc(slices.Clone(t.Services), func(a netip.AddrPort) bool { return a.Port() == 0 })
 	t.Peers, t.Services = t.Peers[:min(len(t.Peers), maxTargets)], t.Services[:min(len(t.Services), maxTargets)]
 	s := &inspection{Inspector: i, traffic: t}
 	if len(t.Pod) == 0 {
@@ -113,6 +111,7 @@ func (i *Inspector) Inspect(ctx context.Context, t probe.Traffic) []member.Findi
 	slices.SortStableFunc(s.findings, func(a, b finding) int { return cmp.Compare(a.rank, b.rank) })
 	var list []member.Finding
 	for _, f := range s.findings[:min(len(s.findings), maxFindings)] {
+		f.Uncertain = f.rank >= possible
 		list = append(list, f.Finding)
 	}
 	return list

@@ -130,8 +130,12 @@ func (b *builder) allArchives(ctx context.Context, components, debian string) ([
 	if err != nil {
 		return nil, err
 	}
+	policies, err := b.networkPolicies(ctx)
+	if err != nil {
+		return nil, err
+	}
 	web, err := b.web(ctx)
-	return []string{kubernetes, web}, err
+	return []string{kubernetes, policies, web}, err
 }
 
 // debianAndComponents builds both at once: each spends part of its time on downloads.

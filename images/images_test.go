@@ -25,7 +25,7 @@ import (
 
 // The versions that the images are named by are those of the pinned sources.
 func TestVersionsArePinned(t *testing.T) {
-	for _, c := range append(slices.Clone(componentList), metalLB, runcComponent) {
+	for _, c := range append(slices.Clone(componentList), metalLB, runcComponent, policyEnforcer) {
 		mod, err := os.ReadFile(filepath.Join("components", c.dir, "go.mod"))
 		if err != nil {
 			t.Error(err)
@@ -77,6 +77,25 @@ func TestImagesAreKubeadms(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("images (-kubeadm +ours):\n%s", diff)
+	}
+}
+
+// With another version of a shared module, a cold build would compile client-go twice.
+func TestPolicyEnforcerSharesVersions(t *testing.T) {
+	lines := func(dir string) (all []string) {
+		mod, err := os.ReadFile(filepath.Join("components", dir, "go.mod"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, _, _ := strings.Cut(string(mod), "exclude (")
+		return regexp.MustCompile(`(?m)^\t\S+ (=> \S+ )?v\S+`).FindAllString(text, -1)
+	}
+	shared := lines(sharedModule)
+	for _, line := range lines(policyEnforcer.dir) {
+		module, _, _ := strings.Cut(line, " ")
+		if !slices.Contains(shared, line) && slices.ContainsFunc(shared, func(s string) bool { return strings.HasPrefix(s, module+" ") }) {
+			t.Errorf("images/components/%s/go.mod has %q, which differs from the shared module", policyEnforcer.dir, line)
+		}
 	}
 }
 

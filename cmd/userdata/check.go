@@ -162,11 +162,19 @@ type summary struct {
 	EndpointVia   string           `json:"endpointVia,omitempty"`   // bgp, link, local or external
 	NodeAddress   string           `json:"nodeAddress,omitempty"`   // public, if the servers use their public addresses
 	PodEncryption string           `json:"podEncryption,omitempty"` // wireguard
+	NetworkPolicy bool             `json:"networkPolicy,omitempty"` // muster installs kube-network-policies
 	Addresses     []addressHolders `json:"addresses,omitempty"`     // Elastic IPs and pools
 	formed        bool
 	agentFrom     string
 	endpointHost  string // the server that the endpoint points to
 	idle          bool   // no server runs ordinary pods
+}
+
+func flannelPolicies(enforced bool) string {
+	if enforced {
+		return "NetworkPolicies are enforced"
+	}
+	return "NetworkPolicies are not enforced without network.networkPolicy.enforce"
 }
 
 // summarise renders the user-data with secrets of zeros, for its size.
@@ -199,6 +207,7 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 		return summary{}, err
 	}
 	s.EndpointVia, s.NodeAddress, s.PodEncryption = endpointVia(c.Spec), c.Spec.Network.NodeAddress, c.Spec.Network.PodEncryption
+	s.NetworkPolicy = c.Spec.Network.RunsPolicyEnforcer()
 	s.Announced, s.Addresses = s.Announced || s.EndpointVia == cluster.ViaLink, holdersOf(c.Spec.Network, servers)
 	s.endpointHost = cmp.Or(c.Spec.EndpointServer(), onlyAnnouncer(c.Spec), onlyHolder(c.Spec, s.Addresses))
 	for arch := range c.Spec.Agent.SHA256 {
@@ -291,9 +300,9 @@ func (s summary) String() string {
 	}
 	switch {
 	case s.PodEncryption != "":
-		line("network", "flannel, encrypted with WireGuard; NetworkPolicies are not enforced")
+		line("network", "flannel, encrypted with WireGuard; %s", flannelPolicies(s.NetworkPolicy))
 	case s.PodNetwork == cluster.PodNetworkFlannel:
-		line("network", "flannel; NetworkPolicies require calico or your own pod network")
+		line("network", "flannel; %s", flannelPolicies(s.NetworkPolicy))
 	case s.PodNetwork == cluster.PodNetworkCalico:
 		line("network", "calico, with NetworkPolicy support")
 	}

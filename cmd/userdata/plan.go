@@ -89,6 +89,7 @@ type forecast struct {
 	EndpointVia   string `json:"endpointVia,omitempty"`
 	NodeAddress   string `json:"nodeAddress,omitempty"`   // public, if the servers use their public addresses
 	PodEncryption string `json:"podEncryption,omitempty"` // wireguard
+	NetworkPolicy bool   `json:"networkPolicy,omitempty"` // muster installs kube-network-policies
 
 	onlyAnnouncer string
 	holders       []addressHolders
@@ -183,6 +184,7 @@ func foretell(c cluster.Cluster) (forecast, error) {
 	}
 	f.foretellMembers(c.Spec, servers)
 	f.EndpointVia, f.NodeAddress, f.PodEncryption = endpointVia(c.Spec), network.NodeAddress, network.PodEncryption
+	f.NetworkPolicy = network.RunsPolicyEnforcer()
 	f.onlyAnnouncer, f.holders = onlyAnnouncer(c.Spec), holdersOf(network, servers)
 	f.EndpointServer = cmp.Or(c.Spec.EndpointServer(), f.onlyAnnouncer, onlyHolder(c.Spec, f.holders))
 	for _, p := range c.Spec.Kubernetes.PodSubnets {

@@ -157,6 +157,9 @@ func (f forecast) writeNetwork(b *strings.Builder) {
 	if f.PodEncryption != "" {
 		b.WriteString("pod traffic: encrypted with WireGuard\n")
 	}
+	if f.NetworkPolicy {
+		b.WriteString("NetworkPolicies: enforced by kube-network-policies on every node\n")
+	}
 	for _, r := range f.NodeRanges {
 		fmt.Fprintf(b, "%s: for pods, a /%d for each of up to %s\n", r.Pods, r.PrefixLength, count(r.Nodes, "node"))
 	}

@@ -44,7 +44,13 @@ func newCorporateSite(t *testing.T, servers int) *site {
 	for i := range lock.Images {
 		lock.Images[i].SHA256 = hexSum(lock.Images[i].Name)
 	}
-	for _, a := range append(c.Spec.Wanted(), c.Spec.ArchiveOf(lock.Images)) {
+	s.writeLock(lock, append(c.Spec.Wanted(), c.Spec.ArchiveOf(lock.Images)))
+	return s
+}
+
+// writeLock pins artifacts with made-up digests.
+func (s *site) writeLock(lock cluster.Lock, artifacts []cluster.Artifact) {
+	for _, a := range artifacts {
 		pin := cluster.Pin{Name: a.Name, Version: a.Version, URLs: a.URLs}
 		for _, arch := range a.Architectures {
 			pin.Set(arch, cluster.Digest{SHA256: hexSum(a.Name + arch), Size: 50_000_000})
@@ -54,7 +60,26 @@ func newCorporateSite(t *testing.T, servers int) *site {
 	locked, err := lock.Marshal()
 	s.must(err)
 	s.write("cluster.lock.yaml", locked)
-	return s
+}
+
+func TestInitEnforcesNetworkPolicies(t *testing.T) {
+	t.Parallel()
+	s := &site{T: t, dir: t.TempDir()}
+	s.must(s.command("init", "lab").Run())
+	render := func(limit int, want string) {
+		t.Helper()
+		out, err := s.command("render").Output()
+		s.must(err)
+		if t.Log(len(out), "bytes"); len(out) > limit || !strings.Contains(string(out), want) {
+			t.Errorf("want at most %d bytes, with %q:\n%s", limit, want, out)
+		}
+	}
+	render(10_000, "enforce: true")
+	text, err := os.ReadFile(filepath.Join(s.dir, "cluster.yaml"))
+	s.must(err)
+	c, _ := cluster.ParseUnlocked("cluster.yaml", text, cluster.Beside{})
+	s.writeLock(cluster.Lock{}, c.Spec.Wanted())
+	render(16<<10, cluster.NetworkPolicyImage().String()+"@sha256:")
 }
 
 func TestRemediesForLargeUserData(t *testing.T) {

@@ -68,6 +68,8 @@ type State struct {
 const (
 	ConfigMap  = "muster-addons"
 	PodNetwork = "muster-pod-network"
+	// NetworkPolicy is separate from PodNetwork, because earlier agents would delete its objects.
+	NetworkPolicy = "muster-network-policy"
 )
 
 // stateVersion is that of State.

@@ -73,6 +73,7 @@ var rules = table([]group{
 	{NewServers, "installed at first boot; on existing servers, edit the authorized_keys files", `spec.ssh.*`},
 	{Apply, "on restart, the agent applies the new settings and restarts containerd; containers keep running", `spec.proxy.* spec.trust.*`},
 	{Apply, "on restart, the agent rewrites /etc/containerd/certs.d, which containerd reads for each pull", `spec.registries[] spec.registries[].*`},
+	{Apply, "a control plane installs, updates or removes kube-network-policies, whose image every node must be able to pull; existing NetworkPolicies are enforced only while it runs", `spec.network.networkPolicy.*`},
 	{NewCluster, "all nodes must use the same VXLAN settings at the same time", `spec.network.flannel.*`},
 	{Apply, "takes effect when the agent restarts; the server's name in the metadata must not change",
 		`spec.platform spec.metadata.url spec.metadata.deadline spec.metadata.requireBGP`},

@@ -244,7 +244,7 @@ type Kubernetes struct {
 	// ImageRepository is the repository to pull Kubernetes images from instead of registry.k8s.io.
 	// Preloaded images must also use this prefix. The CoreDNS image must be named coredns, not
 	// coredns/coredns. flannel images are still pulled from ghcr.io, or from its mirrors in
-	// spec.registries.
+	// spec.registries. For kube-network-policies, see `network.networkPolicy.image`.
 	ImageRepository string    `yaml:"imageRepository,omitempty" example:"mirror.example.net/k8s"`
 	APIServer       Component `yaml:"apiServer,omitempty"`
 	// ControllerManager adds flags and volumes to kube-controller-manager. New clusters default to
@@ -310,8 +310,8 @@ type Network struct {
 	// and uses UDP 51820 and 51821. Cannot be changed after the cluster has formed. Default: none.
 	PodEncryption string `yaml:"podEncryption,omitempty" allowed:"none wireguard"`
 	// PodNetwork is the pod network that the control planes install before any add-ons. Both
-	// `flannel` (UDP 8472) and `calico` (UDP 4789) use VXLAN. Only `calico` enforces
-	// NetworkPolicies. If set to `none`, you install a pod network yourself, for example as an
+	// `flannel` (UDP 8472) and `calico` (UDP 4789) use VXLAN. flannel enforces NetworkPolicies
+	// only with `networkPolicy.enforce`. If set to `none`, you install a pod network yourself, for example as an
 	// add-on. Cannot be changed after the cluster has formed. Default: none.
 	PodNetwork string   `yaml:"podNetwork,omitempty" allowed:"flannel calico none"`
 	Flannel    Flannel  `yaml:"flannel,omitempty"`
@@ -319,6 +319,8 @@ type Network struct {
 	// Probes enables the probes of the data path, which `bootstrap status` and upkeep rely on. Every
 	// node then runs a probe pod that holds only the pause container. Default: on.
 	Probes string `yaml:"probes,omitempty" allowed:"on off"`
+
+	NetworkPolicy NetworkPolicy `yaml:"networkPolicy,omitempty"`
 }
 
 // ElasticIP is an address that the selected servers share.

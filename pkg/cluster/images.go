@@ -48,6 +48,9 @@ func (s Spec) NamedImages() (images []LockedImage) {
 	for _, i := range s.Network.Images() {
 		images = append(images, LockedImage{Name: i.String(), For: PodNetworkAddon})
 	}
+	if p := s.Network.NetworkPolicy; s.Network.RunsPolicyEnforcer() && !p.HasDefaultImage() {
+		images = append(images, LockedImage{Name: p.Image, For: PodNetworkAddon})
+	}
 	if s.Network.BGP.ControlPlane == SpeakerKubeVIP {
 		images = append(images, LockedImage{Name: s.Network.BGP.KubeVIP.Image, For: SpeakerKubeVIP})
 	}

@@ -52,6 +52,7 @@ func refusedBy45a8af9(root *yaml.Node) []string {
 // 6396cf5 needs the S3 key in the file, and a lock if spec.artifacts is set.
 func refusedBy6396cf5(root *yaml.Node) (keys []string) {
 	const s3 = "spec.upkeep.snapshots.s3"
+	keys = []string{"lock[].name=" + NetworkPolicyImage().Pin} // it would try to install the image as a program
 	if scalarAt(root, s3+".secretName") != "" {
 		keys = append(keys, s3)
 	}

@@ -58,6 +58,9 @@ func (s Spec) Listeners() []Listener {
 			Listener{s.Network.TunnelPorts()[0], "udp", AtEvery, name, what, false, !slices.Contains(s.Kubernetes.Families(), 6)},
 			Listener{PortRange{health, health}, "tcp", AtLoopback, name, "health", false, false})
 	}
+	if s.Network.RunsPolicyEnforcer() {
+		all = append(all, PolicyEnforcerListener())
+	}
 	if port := s.Ports.LinkPort(); s.Network.UsesLink() {
 		all = append(all, Listener{PortRange{port, port}, "udp", AtEvery, "muster-link", "broadcasts about the addresses on the link", len(s.Network.LoadBalancer.PoolsVia(ViaLink)) == 0, true})
 	}

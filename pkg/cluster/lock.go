@@ -209,6 +209,7 @@ func outdated(pin Pin, want Artifact) string {
 func (v *validator) take(pin Pin) {
 	if pin.Name != AgentArtifact {
 		v.Lock = append(v.Lock, pin)
+		v.pinPolicyImage(pin)
 		return
 	}
 	a := &v.Spec.Agent
@@ -233,6 +234,8 @@ func placeOf(name string) string {
 		return "spec.agent"
 	case "kubeadm", "kubectl", "kubelet":
 		return "spec.kubernetes.version"
+	case NetworkPolicyImage().Pin:
+		return "spec.network.networkPolicy.enforce"
 	}
 	if _, pulled := (Pin{Name: name}).Image(); pulled {
 		return "spec.network.podNetwork"

@@ -71,6 +71,9 @@ func (n Network) Images() (images []Image) {
 	case PodNetworkFlannel:
 		daemon, plugin := FlannelImages()
 		images = []Image{daemon, plugin}
+		if n.NetworkPolicy.Enforce && n.NetworkPolicy.HasDefaultImage() {
+			images = append(images, NetworkPolicyImage())
+		}
 	case PodNetworkCalico:
 		for _, name := range []string{"cni", "kube-controllers", "node"} {
 			images = append(images, Image{Pin: "calico-" + name, Registry: "quay.io", Repository: "calico/" + name, Tag: calicoVersion})
@@ -82,7 +85,7 @@ func (n Network) Images() (images []Image) {
 // Image is the container image that is pinned, false for a file: servers do not install
 // images, their containerd pulls them.
 func (p Pin) Image() (Image, bool) {
-	for _, i := range slices.Concat(Network{PodNetwork: PodNetworkFlannel}.Images(), Network{PodNetwork: PodNetworkCalico}.Images()) {
+	for _, i := range slices.Concat(Network{PodNetwork: PodNetworkFlannel}.Images(), Network{PodNetwork: PodNetworkCalico}.Images(), []Image{NetworkPolicyImage()}) {
 		if i.Pin == p.Name {
 			return i, true
 		}
@@ -116,6 +119,7 @@ var manifestImage = regexp.MustCompile(`(?m)^[\s-]*image:.*$`)
 func (v *validator) podNetwork() {
 	v.flannel()
 	v.podEncryption()
+	v.networkPolicy()
 	if len(v.Spec.Network.Images()) == 0 {
 		return
 	}

@@ -66,9 +66,11 @@ spec:
     encryptSecrets: true
 
   network:
-    # The pod network that the control planes install. flannel does not enforce NetworkPolicies; if you need
-    # them, use "calico", or use "none" and install your own. Cannot be changed after the cluster has formed.
+    # The pod network that the control planes install. Or use "calico", or use "none" and install your
+    # own. Cannot be changed after the cluster has formed.
     podNetwork: flannel
+    # Enforce NetworkPolicies; see docs/network-policy.md. Remove this line if you do not use flannel.
+    networkPolicy: {enforce: true}
     # Addresses that servers announce to their routers over BGP.
     elasticIPs:
       - {address: 198.51.100.92/32, on: control-planes} # CHANGE

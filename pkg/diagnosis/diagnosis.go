@@ -126,7 +126,7 @@ func Explains(causes []Cause, server string) bool {
 }
 
 // leavesRest are kinds that are about one part of a server, so its other faults are named, too.
-var leavesRest = []Kind{Routers, LinkAddresses, Directory, Firewall, "speaker", "link-unit", "controller-manager", "scheduler", "pod-dns", "dns", "metadata", "endpoint-balancer", ClusterDNS, KubeletPath, LoadBalancer}
+var leavesRest = []Kind{Routers, LinkAddresses, Directory, Firewall, "speaker", "link-unit", "controller-manager", "scheduler", "network-policy", "pod-dns", "dns", "metadata", "endpoint-balancer", ClusterDNS, KubeletPath, LoadBalancer}
 
 // add records a cause whose code is its kind.
 func (d *diagnosis) add(k Kind, about []member.Status, text string) {

@@ -78,6 +78,7 @@ func TestOf(t *testing.T) {
 			fails(s[:1], "api-server")
 		}, true, "[etcd-no-leader]", "a slow disk"},
 		{"no DNS server", func(s servers) { fails(s, "pod-dns") }, true, "[pod-dns]", "cp1, cp2, cp3, w1: "},
+		{"no policy enforcer", func(s servers) { fails(s, "network-policy") }, true, "[network-policy]", "cp1, cp2, cp3, w1: "},
 		{"no carrier", func(s servers) { off(s[:3]); fails(s[3:], "link", "endpoint") }, false, "[link]", "w1: "},
 		{"nobody else", func(s servers) { off(s[1:]); s[0].Health.Etcd.Leader = false }, false, "[alone]", "cp1 cannot reach any of the 3"},
 		{"one address twice", func(s servers) {

@@ -51,7 +51,7 @@ func (d *diagnosis) checks(servers []member.Status, checks ...string) {
 
 // rest is what does not stop the cluster today, and servers that do not get on without a known cause.
 func (d *diagnosis) rest(servers []member.Status) {
-	d.checks(servers, "pod-dns", "dns", "metadata")
+	d.checks(servers, "network-policy", "pod-dns", "dns", "metadata")
 	if hit := where(servers, func(s member.Status) bool { return s.Network.Firewall.State == member.FirewallFailed }); len(hit) > 0 {
 		d.add(Firewall, hit, fmt.Sprintf("%s: the firewall configuration could not be applied: %s.", names(hit), hit[0].Network.Firewall.Reason))
 	}

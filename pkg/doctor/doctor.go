@@ -17,6 +17,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
+	"github.com/mustermetal/muster/pkg/internal/enforcer"
 	"github.com/mustermetal/muster/pkg/internal/localendpoint"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -40,6 +41,8 @@ type Server struct {
 	Starved func(programs ...string) bool
 	// Balancer queries muster-balancer.service.
 	Balancer func(ctx context.Context) (localendpoint.Status, error)
+	// Enforcer reads the kernel state of kube-network-policies.
+	Enforcer func() (enforcer.State, error)
 
 	// The rest is for the checks that the agent does not run.
 	Hardware     device.Hardware
@@ -113,6 +116,7 @@ var checks = []check{
 	{"images", never, Server.images},
 	{"kubelet", often, Server.kubelet},
 	{"pod-network", often, Server.podNetwork},
+	{"network-policy", often, Server.networkPolicy},
 	{"pod-dns", often, Server.podDNS},
 	{"probes", never, Server.probes},
 	{"etcd", never, Server.etcd},

@@ -61,6 +61,7 @@ const (
 	Drive          = "/run/muster/drive"              // documents of a labelled disk
 	TPM            = "/run/muster/tpm"                // what the agent asks of the TPM, and its reply
 	Notice         = "/run/muster/notice"             // one line for the console and the message of the day
+	PolicyEnforcer = "/run/muster/network-policy"     // exists if the NetworkPolicy enforcer was enabled during this boot
 	Boot           = "/run/muster/boot"               // random name of this boot
 	InitConfig     = "/run/muster/kubeadm-init.yaml"  // 0600
 	JoinConfig     = "/run/muster/kubeadm-join.yaml"  // 0600

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/addons"
@@ -26,18 +25,10 @@ type addOns struct {
 }
 
 func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report func([]member.AddonStatus, error)) error {
-	var before []member.AddonStatus
 	a.spec.Artifacts = a.kubernetes.Cluster.Spec.Artifacts // mirrors are in no revision
 	a.spec.Proxy, a.spec.Trust = a.kubernetes.Cluster.Spec.Proxy, a.kubernetes.Cluster.Spec.Trust
-	todo := turns(a.spec, a.kubernetes.Cluster.Lock, a.list)
-	for i, t := range todo {
-		var after []member.AddonStatus
-		for _, later := range todo[i+1:] {
-			for _, addon := range later.list {
-				after = append(after, member.AddonStatus{Name: addon.Name, State: member.AddonPending})
-			}
-		}
-		var now []member.AddonStatus
+	todo := append(turns(a.spec, a.kubernetes.Cluster.Lock, a.list), policyTurns(a.spec)...)
+	return runTurns(ctx, todo, report, func(ctx context.Context, t turn, report reportAddons) error {
 		k := addons.Keeper{
 			List: t.list, Revision: a.revision, Fetch: t.fetch, Inst: self.Inst, First: first, Now: time.Now,
 			Generation: t.generation, Earlier: t.earlier,
@@ -47,16 +38,8 @@ func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report
 				Server: "https://" + netip.AddrPortFrom(self.Node.Private, plan.APIServerPort).String(),
 			},
 		}
-		err := k.Run(ctx, func(list []member.AddonStatus, problem error) {
-			now = list
-			report(slices.Concat(before, list, after), problem)
-		})
-		if err != nil {
-			return err
-		}
-		before = append(before, now...)
-	}
-	return nil
+		return k.Run(ctx, report)
+	})
 }
 
 // turn is a list of add-ons with the ConfigMap that keeps its state.

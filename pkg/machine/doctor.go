@@ -18,6 +18,7 @@ import (
 	"github.com/mustermetal/muster/pkg/doctor"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/enforcer"
 	"github.com/mustermetal/muster/pkg/internal/hostos"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
@@ -44,6 +45,7 @@ func patient(c cluster.Cluster, units *systemd.Manager, p bootstrap.Patient) doc
 		APIServer: (&kubeadm.Kubeadm{Root: "/"}).Healthy,
 		Starved:   starved,
 		Balancer:  balancerStatus,
+		Enforcer:  enforcer.Read,
 		Unit: func(ctx context.Context, name string) (string, error) {
 			if units == nil {
 				return "", errors.New("cannot connect to systemd")
@@ -71,7 +73,7 @@ func readMetadata(ctx context.Context, c cluster.Cluster, p bootstrap.Patient) (
 }
 
 func (d *ownDoctor) Failed(ctx context.Context, p bootstrap.Patient, how bootstrap.Asked) []member.Check {
-	starting := slices.ContainsFunc([]string{layout.Boot, layout.KubeletConf}, func(path string) bool {
+	starting := slices.ContainsFunc([]string{layout.Boot, layout.KubeletConf, layout.PolicyEnforcer}, func(path string) bool {
 		info, err := os.Stat(path)
 		return err == nil && time.Since(info.ModTime()).Abs() < 2*time.Minute
 	})

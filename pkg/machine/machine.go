@@ -49,6 +49,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	if err != nil {
 		return none, err
 	}
+	go trackEnforcer(ctx, c.Spec, log)
 	here := This()
 	here.Drive = func(ctx context.Context) error { return readDrive(ctx, units) }
 	k := newKubernetes(c, units, journal)

@@ -211,7 +211,7 @@ func (c *formation) archives(dir string) (names []string) {
 	all, err := images.Archives(c.ctx, recipe(c.t))
 	c.must(err)
 	for _, file := range all {
-		if name, _, _ := strings.Cut(filepath.Base(file), "_"); name != "web" && !strings.HasPrefix(name, "flannel") {
+		if name, _, _ := strings.Cut(filepath.Base(file), "_"); name != "web" && name != "kube-network-policies" && !strings.HasPrefix(name, "flannel") {
 			c.must(os.Symlink(file, filepath.Join(dir, name+".tar")))
 			names = append(names, name)
 		}

@@ -80,6 +80,7 @@ func TestDemo(t *testing.T) {
 	testOneInit(t, c)
 	testEncryption(t, c, c.servers[:3])
 	c.contains(c.sh(survivor, "bootstrap status"), "Join policy is closed")
+	testNetworkPolicy(t, c, c.servers[3], c.servers[4])
 	c.sh(survivor, "kubectl create secret generic before --from-literal=a=b")
 
 	said = demo("--disaster")

@@ -40,7 +40,11 @@ const defaultCapabilities = "CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETG
 
 // flannelObject decodes the object of one kind in muster's manifest.
 func flannelObject(t *testing.T, spec cluster.Spec, kind string, into any) {
-	for documents := yaml.NewDecoder(bytes.NewReader(podnetwork.Manifest(spec, nil))); ; {
+	manifestObject(t, podnetwork.Manifest(spec, nil), kind, into)
+}
+
+func manifestObject(t *testing.T, manifest []byte, kind string, into any) {
+	for documents := yaml.NewDecoder(bytes.NewReader(manifest)); ; {
 		var document yaml.Node
 		var object struct{ Kind string }
 		must(t, errors.Join(documents.Decode(&document), document.Decode(&object)))
@@ -62,9 +66,9 @@ func prepareFlannel(t *testing.T, r *rack, spec cluster.Spec, files string) {
 	}
 
 	access := apiserver.Start(t)
-	create := func(path kubeapi.Path, object, out any) {
+	create := func(path kubeapi.Path, object any) {
 		body, err := json.Marshal(object)
-		must(t, errors.Join(err, access.API().Call(t.Context(), http.MethodPost, path, body, out)))
+		must(t, errors.Join(err, access.API().Call(t.Context(), http.MethodPost, path, body, nil)))
 	}
 	accounts := kubeapi.At("/api/v1/namespaces/kube-flannel/serviceaccounts")
 	for _, c := range []struct {
@@ -77,28 +81,32 @@ func prepareFlannel(t *testing.T, r *rack, spec cluster.Spec, files string) {
 	} {
 		var object map[string]any
 		flannelObject(t, spec, c.kind, &object)
-		create(c.path, object, nil)
+		create(c.path, object)
 	}
 	for i, s := range spec.Static {
 		create(kubeapi.At("/api/v1/nodes"), map[string]any{
 			"metadata": map[string]any{"name": s.Hostname, "annotations": map[string]string{"volumes.kubernetes.io/controller-managed-attach-detach": "true"}},
 			"spec":     map[string]any{"podCIDR": podRanges(i + 1)[0], "podCIDRs": podRanges(i + 1)},
-		}, nil)
+		})
 	}
+	var config struct{ Data map[string]string }
+	flannelObject(t, spec, "ConfigMap", &config)
+	for name, text := range config.Data {
+		write(t, files+"/config/"+name, text)
+	}
+	offerAPI(t, r, access, accounts.Object("flannel"), files)
+}
+
+// offerAPI makes the API server reachable from the guest, and puts a service account's credentials into files.
+func offerAPI(t *testing.T, r *rack, access kubeapi.Access, account kubeapi.Path, files string) {
 	var request struct{ Status struct{ Token string } }
-	create(accounts.Object("flannel").Object("token"), struct{}{}, &request)
+	must(t, access.API().Call(t.Context(), http.MethodPost, account.Object("token"), []byte("{}"), &request))
 	write(t, files+"/account/token", request.Status.Token)
 	conn, err := tls.Dial("tcp", access.Server.Host, &tls.Config{RootCAs: access.Roots})
 	must(t, err)
 	defer conn.Close()
 	chain := conn.ConnectionState().PeerCertificates
 	write(t, files+"/account/ca.crt", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[len(chain)-1].Raw})))
-
-	var config struct{ Data map[string]string }
-	flannelObject(t, spec, "ConfigMap", &config)
-	for name, text := range config.Data {
-		write(t, files+"/config/"+name, text)
-	}
 
 	rack := namespace(r.netns)
 	rack.sh(t, "ip address add %s/32 dev lo; ip route add 203.0.113.0/24 via %s", apiService, stockAddress)
@@ -143,6 +151,10 @@ type container struct {
 }
 
 func flannelContainer(t *testing.T, spec cluster.Spec) container {
+	return daemonContainer(t, podnetwork.Manifest(spec, nil))
+}
+
+func daemonContainer(t *testing.T, manifest []byte) container {
 	var daemonSet struct {
 		Spec struct {
 			Template struct {
@@ -150,7 +162,7 @@ func flannelContainer(t *testing.T, spec cluster.Spec) container {
 			}
 		}
 	}
-	flannelObject(t, spec, "DaemonSet", &daemonSet)
+	manifestObject(t, manifest, "DaemonSet", &daemonSet)
 	return daemonSet.Spec.Template.Spec.Containers[0]
 }
 

@@ -22,6 +22,7 @@ var laterKeys = []struct {
 	{"maxUnavailable", 2, "  upkeep: {reboots: required, maxUnavailable: 5%}\n"},
 	{"S3 options", 2, s3With("accessKeyID: a, secretAccessKey: b, prefix: clusters/a, addressing: virtual")},
 	{"the S3 key in a Secret", 2, s3With("secretName: muster-s3")},
+	{"NetworkPolicies", 2, "    podNetwork: flannel\n    networkPolicy: {enforce: true}\n"},
 }
 
 // withoutBGP are pairs of old and new text in the cluster.yaml of layInputs. Both releases must read

@@ -70,6 +70,9 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	if len(is.Spec.Agent.SHA256) == 0 { // a file without its lock file pins no agent, so keep the current one
 		is.Spec.Agent = was.Spec.Agent
 	}
+	if p, old := &is.Spec.Network.NetworkPolicy, was.Spec.Network.NetworkPolicy; p.Enforce && p.Image == "" && old.HasDefaultImage() { // likewise
+		p.Image = old.Image
+	}
 	rows, err := db.Members(ctx)
 	if err != nil {
 		return Revision{}, err

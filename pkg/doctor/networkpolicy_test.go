@@ -1,0 +1,15 @@
+package doctor
+
+import (
+	"testing"
+
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/enforcer"
+)
+
+func enforcerHas(listening, rules bool, err error) setup {
+	return func(_ *testing.T, s *Server) {
+		s.Cluster.Spec.Network.PodNetwork, s.Cluster.Spec.Network.NetworkPolicy.Enforce = cluster.PodNetworkFlannel, true
+		s.Enforcer = func() (enforcer.State, error) { return enforcer.State{Listening: listening, Rules: rules}, err }
+	}
+}

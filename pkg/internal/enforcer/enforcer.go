@@ -1,0 +1,91 @@
+// Package enforcer inspects the kernel state of kube-network-policies on this server, and removes
+// what it leaves behind. The enforcer's pod stays Running when it cannot write its rules or open its
+// queue, so only the kernel can tell whether NetworkPolicies are enforced.
+package enforcer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/google/nftables"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// Table is the enforcer's nftables table, in the inet family.
+	Table = "kube-network-policies"
+	// Queue is the netfilter queue on which it receives packets. Other programs default to 0.
+	Queue = 98
+)
+
+// State is what the kernel has of the enforcer.
+type State struct {
+	Listening bool // a process reads Queue
+	Rules     bool // Table has rules; the enforcer writes all or none
+}
+
+// Read returns the state in the calling thread's network namespace.
+func Read() (State, error) {
+	queues, err := os.ReadFile("/proc/thread-self/net/netfilter/nfnetlink_queue")
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the module is loaded on first use
+		return State{}, fmt.Errorf("listing the netfilter queues: %w", err)
+	}
+	var s State
+	for line := range strings.Lines(string(queues)) {
+		s.Listening = s.Listening || strings.HasPrefix(strings.TrimSpace(line), strconv.Itoa(Queue)+" ")
+	}
+	// The table alone proves nothing: it is listed even during a transaction that the kernel rejects.
+	// A listing that coincides with the replacement of the table can be empty, so ask twice.
+	for _, delay := range []time.Duration{0, 50 * time.Millisecond} {
+		time.Sleep(delay)
+		rules, err := new(nftables.Conn).GetRules(table(), &nftables.Chain{Name: "postrouting"})
+		if err != nil {
+			return s, fmt.Errorf("listing the nftables table inet %s: %w", Table, err)
+		}
+		if s.Rules = len(rules) > 0; s.Rules {
+			break
+		}
+	}
+	return s, nil
+}
+
+func table() *nftables.Table { return &nftables.Table{Name: Table, Family: nftables.TableFamilyINet} }
+
+// Track records in the file marker that muster's enforcer is enabled. Once it is disabled, Track waits
+// for it to stop and deletes its table. Without a marker, the table belongs to an enforcer that the
+// operator installed. Like the table, the marker must not survive a reboot.
+func Track(ctx context.Context, marker string, enabled bool) error {
+	_, err := os.Stat(marker)
+	switch marked := err == nil; {
+	case marked == enabled:
+		return nil
+	case enabled:
+		return os.WriteFile(marker, nil, 0o600)
+	}
+	for {
+		s, err := Read()
+		if err != nil {
+			return err
+		}
+		if !s.Listening {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return nil // the next agent continues
+		case <-time.After(2 * time.Second):
+		}
+	}
+	var conn nftables.Conn
+	conn.DelTable(table())
+	if err := conn.Flush(); err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("deleting the nftables table inet %s: %w", Table, err)
+	}
+	return os.Remove(marker)
+}

@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e check-large crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root network preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e conformance check-large crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root network preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -90,7 +90,7 @@ check-packages: dist ## check the .deb files from make dist with lintian
 
 # The image comes first, because tests skip when its programs are missing; then the short ones.
 CHECKS := image lint 'test ALL=1' check-apiserver check-s3 fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
-	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' check-large crash-table image-test boot-arm64
+	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' conformance check-large crash-table image-test boot-arm64
 
 release-check: go ## run all long tests (many hours) and print a summary table (CHECKS="fuzz 'test ALL=1'": only these)
 	test/release-check.sh bin/release-check $(CHECKS)
@@ -133,6 +133,10 @@ image: preflight build ## build the test server image
 
 e2e: image ## form real clusters of systemd-nspawn servers and test them (ALL=1: include slow tests; RUN=TestYears: one test)
 	MUSTER_E2E=$(if $(ALL),all,1) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -p 1 -timeout $(if $(ALL),5h,60m) -run '$(value RUN)' ./test/rig/... ./test/e2e/...
+
+conformance: preflight build ## run Kubernetes' conformance and LoadBalancer tests on five servers (FOCUS=regexp: a subset; RESUME=1: those that have not passed; LIMIT=45m; PROCS=8)
+	test/need.sh e2e
+	$(GO_RUN) ./test/conformance --focus '$(subst ','\'',$(value FOCUS))' $(if $(RESUME),--resume) $(if $(LIMIT),--limit "$(LIMIT)") $(if $(PROCS),--procs "$(PROCS)")
 
 check-large: image ## maintain and restore a cluster with 2 GiB in etcd while a client writes (MIB=128: another size; RUN='snapshot|recover': only these phases)
 	MUSTER_E2E=all MUSTER_LARGE_MIB=$(or $(MIB),2048) MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 90m -run '^TestLargeDatabase$$/($(value RUN))' ./test/e2e

@@ -11,7 +11,7 @@ shift
 mkdir -p "$logs" || exit
 trap 'exit 130' INT
 # What the caller set would change a check, and its row would not say so.
-unset MAKEFLAGS MAKELEVEL AGENT ALL CHECK MIB ROUND RUN RUNS SEED SHORT
+unset MAKEFLAGS MAKELEVEL AGENT ALL CHECK FOCUS LIMIT MIB PROCS RESUME ROUND RUN RUNS SEED SHORT
 
 rows=() code=0
 for check; do

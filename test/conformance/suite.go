@@ -1,0 +1,216 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/mustermetal/muster/images"
+	"github.com/mustermetal/muster/test/rig/machine"
+)
+
+// lane is a set of tests that one Ginkgo run executes.
+type lane struct {
+	name  string
+	procs int
+	tests []string
+}
+
+// plan arranges tests in phases. The lanes of a phase run at the same time.
+func plan(names []string, procs int) [][]lane {
+	take := func(name string, procs int, pattern string) lane {
+		l, matches := lane{name: name}, regexp.MustCompile(pattern).MatchString
+		var rest []string
+		for _, test := range names {
+			if matches(test) {
+				l.tests = append(l.tests, test)
+			} else {
+				rest = append(rest, test)
+			}
+		}
+		names, l.procs = rest, min(procs, len(l.tests))
+		return l
+	}
+	// Each of these starts up to 100 pods, which delay any test that follows.
+	garbage := take("garbage-collector", 1, `Garbage collector.*\[Serial\]`)
+	serial := take("serial", 1, `\[Serial\]|\[Disruptive\]`)
+	// These wait for 5 to 12 minutes, so they get processes of their own and start at once.
+	longest := take("longest", 5, `connectivity disruption during rolling update|(CronJob|API chunking).*\[Slow\]`)
+	slow := take("slow", max(1, procs/2), `\[Slow\]|\[Feature:LoadBalancer\]`)
+	var phases [][]lane
+	for _, phase := range [][]lane{{longest, slow, take("parallel", procs, ``)}, {serial}, {garbage}} {
+		if phase = slices.DeleteFunc(phase, func(l lane) bool { return len(l.tests) == 0 }); len(phase) > 0 {
+			phases = append(phases, phase)
+		}
+	}
+	return phases
+}
+
+// focus matches exactly the lane's tests. Ginkgo puts the suite's description before each name.
+func (l lane) focus() string {
+	var quoted []string
+	for _, name := range l.tests {
+		quoted = append(quoted, regexp.QuoteMeta(name))
+	}
+	return "^Kubernetes e2e suite (?:" + strings.Join(quoted, "|") + ")$"
+}
+
+// spec is an entry of Ginkgo's JSON report.
+type spec struct {
+	ContainerHierarchyTexts    []string
+	LeafNodeType, LeafNodeText string
+	State                      string
+	RunTime                    time.Duration
+	CapturedGinkgoWriterOutput string
+	Failure                    struct{ Message string }
+}
+
+func (s spec) name() string {
+	return strings.Join(s.ContainerHierarchyTexts, " ") + " " + s.LeafNodeText
+}
+
+func readReport(path string) ([]spec, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	var suites []struct{ SpecReports []spec }
+	if err := json.Unmarshal(data, &suites); err != nil || len(suites) != 1 {
+		return nil, errors.Join(fmt.Errorf("%s is not the report of one suite", path), err)
+	}
+	return suites[0].SpecReports, nil
+}
+
+// listTests asks the suite for the names of the conformance and LoadBalancer tests.
+func listTests(ctx context.Context, built images.Conformance, focus *regexp.Regexp) (names []string, err error) {
+	dir, err := os.MkdirTemp("", "muster-conformance")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // a temporary directory
+	report := filepath.Join(dir, "report.json")
+	cmd := exec.CommandContext(ctx, built.Suite, "--ginkgo.dry-run", `--ginkgo.focus=\[Conformance\]|\[Feature:LoadBalancer\]`, "--ginkgo.json-report="+report)
+	cmd.Env = []string{"HOME=" + dir}
+	if _, err := machine.Capture(ctx, cmd, cmd.Args); err != nil {
+		return nil, err
+	}
+	specs, err := readReport(report)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range specs {
+		if s.LeafNodeType == "It" && s.State == "passed" && focus.MatchString(s.name()) {
+			names = append(names, s.name())
+		}
+	}
+	if len(names) == 0 {
+		return nil, fmt.Errorf("no conformance or LoadBalancer test matches FOCUS=%s", focus)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// runTests runs the tests that have not passed yet.
+func runTests(ctx context.Context, c *cluster, built images.Conformance, procs int, res *results) error {
+	kubectl, err := c.KubectlCommand()
+	if err != nil {
+		return err
+	}
+	kubectlPath := kubectl[slices.IndexFunc(kubectl, func(arg string) bool { return filepath.Base(arg) == "kubectl" })]
+	kubeconfig, err := c.AdminConf()
+	if err != nil {
+		return err
+	}
+	// Ginkgo writes its report only at the end, but the suite posts each verdict.
+	progress, address, err := serveIn(c.client.Namespace(), "127.0.0.1:0", http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		var update struct{ Msg string }
+		if json.NewDecoder(req.Body).Decode(&update) == nil {
+			res.progress(update.Msg)
+		}
+	}))
+	if err != nil {
+		return err
+	}
+	defer progress.Close() //nolint:errcheck // the reports have all verdicts
+	runLane := func(l lane) error {
+		dir := filepath.Join(res.runDir, l.name)
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return err
+		}
+		res.say("starting %s: %d tests, %d at a time", l.name, len(l.tests), l.procs)
+		cmd := exec.Command("nsenter", "--net="+c.client.Namespace(), built.Ginkgo,
+			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "--no-color", "--silence-skips",
+			"--output-dir="+dir, "--json-report=report.json", built.Suite, "--",
+			"--kubeconfig="+kubeconfig, "--kubectl-path="+kubectlPath, "--provider=skeleton",
+			"--disable-log-dump", "--report-dir="+dir, "--progress-report-url=http://"+address.String())
+		// The caller's proxy, kubeconfig and kubectl preferences must not reach the tests.
+		cmd.Env = []string{"HOME=" + filepath.Join(c.Dir(), "home"), "PATH=" + filepath.Dir(kubectlPath) + ":/usr/sbin:/usr/bin:/sbin:/bin"}
+		log := filepath.Join(dir, "ginkgo.log")
+		ranErr := runGinkgo(ctx, cmd, log)
+		specs, err := readReport(filepath.Join(dir, "report.json"))
+		if err != nil {
+			return fmt.Errorf("%s left no report (see %s): %w", l.name, log, errors.Join(ranErr, err))
+		}
+		res.say("finished %s", l.name)
+		return res.addReport(l.tests, specs)
+	}
+	var errs []error
+	for _, phase := range plan(res.outstanding(), procs) {
+		if ctx.Err() != nil {
+			break
+		}
+		var lanes sync.WaitGroup
+		phaseErrs := make([]error, len(phase))
+		for i, l := range phase {
+			lanes.Go(func() { phaseErrs[i] = runLane(l) })
+		}
+		lanes.Wait()
+		errs = append(errs, phaseErrs...)
+	}
+	return errors.Join(append(errs, context.Cause(ctx))...)
+}
+
+// runGinkgo runs cmd, and interrupts it when ctx ends.
+func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string) error {
+	out, err := os.Create(log)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setpgid: true}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	signal := func(s syscall.Signal) { _ = syscall.Kill(-cmd.Process.Pid, s) } // the group may be gone
+	defer signal(syscall.SIGKILL)
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	// After a second interrupt, Ginkgo skips the tests' cleanup but still writes its report.
+	for _, patience := range []time.Duration{3 * time.Second, 30 * time.Second} {
+		signal(syscall.SIGINT)
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(patience):
+		}
+	}
+	signal(syscall.SIGKILL)
+	return <-done
+}

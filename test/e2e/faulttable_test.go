@@ -180,7 +180,7 @@ func (c breaking) diagnosed(f fault) string {
 }
 
 func TestFaultTable(t *testing.T) {
-	c := breaking{lives(t, shape{controlPlanes: 3, workers: 2, public: true, services: true, closed: true, metrics: metricsAt, kubernetes: []string{"encryptSecrets: true"}})}
+	c := breaking{lives(t, shape{controlPlanes: 3, workers: 2, podNetwork: "flannel", public: true, services: true, closed: true, metrics: metricsAt, kubernetes: []string{"encryptSecrets: true"}})}
 	c.sh(c.named("w1"), nameServer)
 	t.Run("looks", func(t *testing.T) { testLooks(t, c.formation) })
 	t.Run("matrix", func(t *testing.T) { testMatrix(t, c) })

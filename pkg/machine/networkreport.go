@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/firewall"
+	checks "github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/internal/link"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
@@ -118,7 +119,7 @@ func LookAtNetwork(ctx context.Context, files NetworkFiles, c cluster.Cluster, d
 	var err error
 	if len(ips) > 0 {
 		a := plan.AnnouncementFor(c.Spec, d, "")
-		prober := announce.NewProber(a.HealthURL, a.HealthCA)
+		prober := checks.NewPatient(a.HealthURL, a.HealthCA)
 		defer prober.Close()
 		verdict, why := prober.Probe(ctx)
 		report.APIServer = &networkHealth{verdict == announce.Ready, why}
@@ -217,8 +218,8 @@ func networkServices(said []announce.ServiceStatus, planned []plan.ServiceAddres
 	return out
 }
 
-// wanted adds the Elastic IPs by the rule of the agent. It bears one whose etcd
-// alone fails for some seconds, so for that look what is there may stay.
+// wanted adds the Elastic IPs by the agent's rule. One probe cannot tell for how long the API server
+// has been slow or without etcd, so in those cases the addresses that are on lo count as desired.
 func wanted(r *network.Reconciler, n plan.Network, ips []netip.Prefix, verdict announce.Verdict) (plan.Network, error) {
 	switch verdict {
 	case announce.Ready:

@@ -13,8 +13,8 @@ const (
 	Ready
 	// EtcdOnly: it is ready but for its etcd checks.
 	EtcdOnly
-	// Busy: the cluster's only API server is slow or not ready, but there. Withdrawing
-	// would send its clients to nobody.
+	// Busy: the API server keeps its clients although it has not returned 200. It is slow (see
+	// Patient), or it is the cluster's only one and still listening.
 	Busy
 )
 

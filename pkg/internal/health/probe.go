@@ -63,11 +63,18 @@ type answer struct {
 // Probe asks once and takes at most 700 ms, unless the control plane is alone. The sentence
 // says what was found when the verdict is not Ready.
 func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
+	verdict, why, _ := p.probe(ctx)
+	return verdict, why
+}
+
+// probe also reports whether the verdict rests on a timeout or on load shedding.
+func (p *Prober) probe(ctx context.Context) (verdict Verdict, why string, late bool) {
 	if err := p.load(); err != nil {
-		return Failed, err.Error()
+		return Failed, err.Error(), false
 	}
 	if p.alone {
-		return p.probeAlone(ctx)
+		verdict, why = p.probeAlone(ctx)
+		return verdict, why, false
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -85,20 +92,20 @@ func (p *Prober) Probe(ctx context.Context) (Verdict, string) {
 	timedOut := errors.Is(a.err, context.DeadlineExceeded)
 	switch {
 	case a.status == http.StatusOK:
-		return Ready, ""
+		return Ready, "", false
 	case a.err != nil && !timedOut:
-		return Failed, fmt.Sprintf(noAnswer, a.err)
+		return Failed, fmt.Sprintf(noAnswer, a.err), a.late()
 	}
 	if rest == nil {
 		rest = p.ask(ctx, p.url+withoutEtcd)
 	}
 	if b := <-rest; b.status == http.StatusOK {
-		return EtcdOnly, etcdOnly
+		return EtcdOnly, etcdOnly, a.late()
 	}
 	if timedOut {
-		return Failed, fmt.Sprintf("the API server did not respond to %s within %v", p.url, probeTimeout)
+		return Failed, fmt.Sprintf("the API server did not respond to %s within %v", p.url, probeTimeout), true
 	}
-	return Failed, fmt.Sprintf(badStatus, p.url, a.status)
+	return Failed, fmt.Sprintf(badStatus, p.url, a.status), a.late()
 }
 
 const (
@@ -121,8 +128,8 @@ func (p *Prober) probeAlone(ctx context.Context) (Verdict, string) {
 
 // ask sends one request; its one answer comes at the latest when ctx ends.
 func (p *Prober) ask(ctx context.Context, url string) <-chan answer {
-	out := make(chan answer, 1)
-	go func() { out <- get(ctx, p.client, url) }()
+	out, client := make(chan answer, 1), p.client
+	go func() { out <- get(ctx, client, url) }()
 	return out
 }
 

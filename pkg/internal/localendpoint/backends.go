@@ -15,9 +15,9 @@ type Status struct {
 // Backend is the balancer's view of one API server.
 type Backend struct {
 	Address netip.AddrPort `json:"address"`
-	// Ready is the state of the health gate, which tolerates a single failed probe.
+	// Ready is the state of the health gate, which tolerates a single failed probe and a slow API server.
 	Ready bool `json:"ready"`
-	// Problem is why the last probe failed, or empty if it succeeded.
+	// Problem is why the last probe failed or was slow, or empty if it succeeded.
 	Problem     string `json:"problem,omitempty"`
 	Connections int    `json:"connections"`
 

@@ -71,7 +71,9 @@ func (b *backend) check(maxAge time.Duration) localendpoint.Backend {
 		b.state.Suspect = ready && verdict == announce.Failed
 	})
 	switch {
-	case ready && !was.Ready:
+	case ready && problem != "" && verdict != announce.Failed && was.Problem == "":
+		b.log.Info("backend keeps its connections, but new ones prefer other backends", "reason", problem)
+	case ready && (!was.Ready || problem == "" && was.Problem != ""):
 		b.log.Info("backend is ready")
 	case !ready && (was.Ready || was.Probed.IsZero()):
 		b.log.Warn("backend is not ready", "reason", problem)

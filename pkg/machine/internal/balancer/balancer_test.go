@@ -200,6 +200,18 @@ func TestConnectionsToFailedBackendAreClosed(t *testing.T) {
 	r.connect(1)
 }
 
+func TestSlowBackendGetsNoNewConnections(t *testing.T) {
+	r := withSockets(t)
+	client, server := r.connect(0)
+	r.health[0].set(announce.Busy)
+	r.all()[0].check(0)
+	if s := r.all()[0].check(0); !s.Ready {
+		t.Errorf("a slow backend is reported as not ready: %+v", s)
+	}
+	r.connect(1)
+	r.passes(server, client)
+}
+
 func TestUpdateClosesOnlyRemovedBackends(t *testing.T) {
 	r := withSockets(t)
 	client, server := r.connect(0)
@@ -250,6 +262,7 @@ func TestWhenConnectionsAreClosed(t *testing.T) {
 	}{
 		{"one probe fails", announce.Failed, announce.Ready, 5100 * time.Millisecond, false},
 		{"two probes fail", announce.Failed, announce.Ready, 5600 * time.Millisecond, true},
+		{"it is slow", announce.Busy, announce.Ready, time.Hour, false},
 		{"an etcd election", announce.EtcdOnly, announce.Ready, 12 * time.Second, false},
 		{"its etcd member is cut off", announce.EtcdOnly, announce.Ready, 16 * time.Second, true},
 		{"etcd has lost its quorum", announce.EtcdOnly, announce.EtcdOnly, time.Hour, false},

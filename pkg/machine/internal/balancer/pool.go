@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/announce"
+	checks "github.com/mustermetal/muster/pkg/internal/health"
 	"github.com/mustermetal/muster/pkg/internal/localendpoint"
 )
 
@@ -21,7 +22,7 @@ type prober interface {
 }
 
 func newProber(a netip.AddrPort, caFile string) prober {
-	return announce.NewProber("https://"+a.String()+"/readyz", caFile)
+	return checks.NewPatient("https://"+a.String()+"/readyz", caFile)
 }
 
 // pool holds the backends, and moves clients off those that fail.
@@ -125,6 +126,7 @@ func (p *pool) status() localendpoint.Status {
 // watch probes a backend while it has connections, until it is removed. If the backend fails, its
 // connections are closed, because a client would take up to 45 s to notice a server without power. They
 // are kept while no other backend is healthy: watches survive an etcd election or an overloaded worker.
+// A slow backend stays ready, so it keeps its connections, but new ones prefer a healthy backend.
 func (p *pool) watch(b *backend) {
 	for {
 		var due <-chan time.Time
@@ -140,7 +142,7 @@ func (p *pool) watch(b *backend) {
 		case <-due:
 		}
 		if s := b.check(after); !s.Ready && s.Connections > 0 && p.anyHealthy(b) {
-			b.log.Warn("closing connections, so that clients reconnect to another backend", "connections", s.Connections)
+			b.log.Warn("closing connections, so that clients reconnect to another backend", "connections", s.Connections, "reason", s.Problem)
 			b.disconnect()
 		}
 	}

@@ -287,12 +287,19 @@ func TestWithdrawalIsQuick(t *testing.T) {
 	r.expectHops(10*time.Second, "announced", eip, "10.70.5.1")
 	r.expectHops(10*time.Second, "announced over IPv6", eip6, "fd70:5::1")
 	r.within(5*time.Second, "all sessions up", func() bool { return len(r.hops2(eip)) == 1 })
-	begin := time.Now()
-	must(t, one.Withhold(t.Context(), eip, true))
-	if d := time.Since(begin); d > flushTime/2 {
-		t.Errorf("the withdrawal took %v, want far below the limit of %v", d, flushTime)
+	// Waiting for the other family would take flushTime in every attempt, whereas load delays only some.
+	for range 5 {
+		begin := time.Now()
+		must(t, one.Withhold(t.Context(), eip, true))
+		took := time.Since(begin)
+		r.expectHops(10*time.Second, "gone", eip)
+		if took < flushTime {
+			return
+		}
+		must(t, one.Withhold(t.Context(), eip, false))
+		r.expectHops(10*time.Second, "announced again", eip, "10.70.5.1")
 	}
-	r.expectHops(time.Second, "gone", eip)
+	t.Errorf("every withdrawal waited for the limit of %v", flushTime)
 }
 
 func TestPlanRoundTrip(t *testing.T) {

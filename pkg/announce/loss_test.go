@@ -74,11 +74,13 @@ func TestLosses(t *testing.T) {
 	must(t, one.cmd.Process.Signal(syscall.SIGKILL))
 	r.expectServers(time.Second, "speaker killed: gone", 2, 3)
 
+	begin = time.Now()
 	two.tell("silence")
 	// The hold time runs from the last message, which is up to a keepalive old, and BIRD shortens
 	// its timers by up to a quarter.
-	const slack = time.Second
-	if d := r.expectServers(holdTime*time.Second+slack, "silent server: gone within the hold time", 3); d < holdTime*time.Second*3/4-keepalive*time.Second-slack {
+	const slack = time.Second // for a late keepalive, or a late look at the router
+	r.expectServers(holdTime*time.Second+slack, "silent server: gone within the hold time", 3)
+	if d := time.Since(begin); d < holdTime*time.Second*3/4-keepalive*time.Second-slack {
 		t.Errorf("gone after %v: something else than the hold time ended it", d)
 	}
 }

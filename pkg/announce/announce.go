@@ -54,6 +54,7 @@ type announcer struct {
 	gate     health.Result
 	history  history
 	withheld map[netip.Prefix]bool
+	agentWhy string // the cause of the last withholding; empty if that was planned
 	said     string // the last STATUS line
 }
 
@@ -129,7 +130,7 @@ func (a *announcer) follow(ctx context.Context, o Options, served <-chan error) 
 
 // start makes the speaker of p and hands it what is to be announced now.
 func (a *announcer) start(ctx context.Context, p plan.Announcement) error {
-	s, err := startSpeaker(ctx, p, a.log, func() { a.sayStatus(ctx) })
+	s, err := startSpeaker(ctx, p, a.log, func() { a.updateLogged(ctx) })
 	if err != nil {
 		return err
 	}
@@ -207,6 +208,7 @@ func (a *announcer) stop(ctx context.Context) {
 	if err := a.speaker.announce(context.WithoutCancel(ctx), nil, nil); err != nil {
 		a.log.Error("cannot withdraw routes before closing the sessions", "err", err)
 	}
+	a.history.stop(time.Now())
 	a.speaker.stop()
 	a.speaker = nil
 }
@@ -233,10 +235,10 @@ func (a *announcer) setGate(ctx context.Context, r health.Result) {
 
 // withhold keeps one prefix back, or lets it go again. It returns after a
 // withdrawal was handed to the sessions.
-func (a *announcer) withhold(ctx context.Context, p netip.Prefix, held bool) error {
+func (a *announcer) withhold(ctx context.Context, p netip.Prefix, held bool, why string) error {
 	a.mu.Lock()
 	if held {
-		a.withheld[p] = true
+		a.withheld[p], a.agentWhy = true, why
 	} else {
 		delete(a.withheld, p)
 	}
@@ -274,7 +276,7 @@ func (a *announcer) announce(ctx context.Context) (changed bool, err error) {
 			return true, err
 		}
 	}
-	a.history.note(c, want, a.gate.Why)
+	a.history.note(c, want, causes{probe: a.gate.Why, agent: a.agentWhy, session: a.speaker.states.lost})
 	a.services.Note(want, c.now)
 	return changed, nil
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 
 	"github.com/mustermetal/muster/pkg/ipc"
 )
@@ -53,7 +54,7 @@ func (a *announcer) handler() http.Handler {
 			http.Error(w, `expected {"prefix": "ADDRESS/LENGTH", "withheld": true or false}`, http.StatusBadRequest)
 			return
 		}
-		if err := a.withhold(r.Context(), req.Prefix, req.Withheld); err != nil {
+		if err := a.withhold(r.Context(), req.Prefix, req.Withheld, r.URL.Query().Get("cause")); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
@@ -92,6 +93,16 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 func (c *Client) Withhold(ctx context.Context, p netip.Prefix, withheld bool) error {
 	if err := c.ipc.Post(ctx, pathWithhold, withholdRequest{Prefix: p, Withheld: withheld}, nil); err != nil {
 		return fmt.Errorf("updating %s (withheld=%t) on the BGP speaker: %w", p, withheld, err)
+	}
+	return nil
+}
+
+// WithholdUnhealthy withholds a prefix because the caller has found the API server unhealthy. The
+// speaker records an unplanned withdrawal with that cause, even if its own probe has not failed yet.
+func (c *Client) WithholdUnhealthy(ctx context.Context, p netip.Prefix, cause string) error {
+	// Speakers of earlier releases ignore a query, but reject an unknown field.
+	if err := c.ipc.Post(ctx, pathWithhold+"?cause="+url.QueryEscape(cause), withholdRequest{Prefix: p, Withheld: true}, nil); err != nil {
+		return fmt.Errorf("withholding %s on the BGP speaker: %w", p, err)
 	}
 	return nil
 }

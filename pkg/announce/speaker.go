@@ -44,6 +44,7 @@ type speaker struct {
 	as        uint32
 	announced []netip.Prefix
 	ranks     map[netip.Prefix]rank // of announced
+	states    sessionStates
 	stopWatch context.CancelFunc
 }
 
@@ -76,7 +77,7 @@ func (s *speaker) configure(ctx context.Context, p plan.Announcement, log *slog.
 	if err := s.acceptOwnOnly(ctx); err != nil {
 		return fmt.Errorf("setting the import policy: %w", err)
 	}
-	callbacks := server.WatchEventMessageCallbacks{OnPeerUpdate: sessionLogger(ctx, log, changed)}
+	callbacks := server.WatchEventMessageCallbacks{OnPeerUpdate: s.sessionLogger(ctx, log, changed)}
 	if err := s.server.WatchEvent(ctx, callbacks, server.WatchPeer()); err != nil {
 		return fmt.Errorf("watching the sessions: %w", err)
 	}
@@ -90,18 +91,16 @@ func (s *speaker) configure(ctx context.Context, p plan.Announcement, log *slog.
 
 // sessionLogger logs when a session comes up or goes down, the steps between at
 // debug level, and calls changed after each. GoBGP calls it from one goroutine.
-func sessionLogger(ctx context.Context, log *slog.Logger, changed func()) func(*apiutil.WatchEventMessage_PeerEvent, time.Time) {
-	up := map[netip.Addr]bool{}
+func (s *speaker) sessionLogger(ctx context.Context, log *slog.Logger, changed func()) func(*apiutil.WatchEventMessage_PeerEvent, time.Time) {
 	return func(e *apiutil.WatchEventMessage_PeerEvent, _ time.Time) {
 		if e.Type != apiutil.PEER_EVENT_STATE {
 			return
 		}
 		st := e.Peer.State
-		level, now := slog.LevelDebug, st.SessionState == bgp.BGP_FSM_ESTABLISHED
-		if now != up[st.NeighborAddress] {
+		level := slog.LevelDebug
+		if s.states.set(st.NeighborAddress, st.SessionState == bgp.BGP_FSM_ESTABLISHED, st.DisconnectMessage) {
 			level = slog.LevelInfo
 		}
-		up[st.NeighborAddress] = now
 		log.Log(ctx, level, "session changed", "peer", st.NeighborAddress, "state", stateName(st.SessionState), "why", st.DisconnectMessage)
 		changed()
 	}

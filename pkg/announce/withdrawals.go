@@ -20,43 +20,70 @@ type history struct {
 	last      []member.Withdrawal
 }
 
-// note takes the routes that are now announced. why is the problem that the last probe found.
-func (h *history) note(c conditions, announced []netip.Prefix, why string) {
+// causes are the possible reasons for a withdrawal.
+type causes struct {
+	probe   string                          // the problem that the last probe found
+	agent   string                          // why the agent withholds addresses; empty if that is planned
+	session func(address netip.Addr) string // why no router can receive the route; empty if one can
+}
+
+// note takes the routes that are now handed to the sessions.
+func (h *history) note(c conditions, announced []netip.Prefix, why causes) {
 	now := c.now.UTC().Truncate(time.Millisecond)
+	routed := func(p netip.Prefix) bool { return slices.Contains(announced, p) && why.session(p.Addr()) == "" }
 	var preferred []netip.Prefix
 	for _, p := range c.plan.Prefixes {
-		routed, open := slices.Contains(announced, p), h.open(p.Addr())
-		switch {
-		case routed && !c.slow:
+		switch open := h.open(p.Addr()); {
+		case routed(p) && !c.slow:
 			preferred = append(preferred, p)
 			if open != nil {
 				open.Returned = now
 				h.log.Info("Elastic IP announced again", "address", p.Addr(), "after", now.Sub(open.Time), "cause", open.Cause)
 			}
-		case !routed && open != nil && open.LastResort:
-			open.LastResort, open.Cause = false, cmp.Or(why, open.Cause)
+		case !routed(p) && open != nil && open.LastResort:
+			open.LastResort = false
+			open.Cause, _ = why.of(c, p)
 			h.report(*open)
 		}
 	}
 	for _, p := range missing(h.preferred, preferred) {
-		w := member.Withdrawal{Address: p.Addr(), Time: now, LastResort: slices.Contains(announced, p)}
-		switch {
-		case !slices.Contains(c.plan.Prefixes, p):
-			w.Cause, w.Planned = "the address was removed from the cluster file", true
-		case why != "": // the agent also withholds the address if it notices the failure first
-			w.Cause = why
-		case c.withheld[p]:
-			w.Cause, w.Planned = "withheld by the agent", true
-		default:
-			w.Cause = "the address was removed from lo"
-		}
-		if !w.Planned {
-			h.unplanned++
-		}
-		h.last = append(h.last[max(0, len(h.last)+1-keptWithdrawals):], w)
-		h.report(w)
+		w := member.Withdrawal{Address: p.Addr(), Time: now, LastResort: routed(p)}
+		w.Cause, w.Planned = why.of(c, p)
+		h.add(w)
 	}
 	h.preferred = preferred
+}
+
+// of returns why p has no normal route.
+func (why causes) of(c conditions, p netip.Prefix) (cause string, planned bool) {
+	switch {
+	case !slices.Contains(c.plan.Prefixes, p):
+		return "the address was removed from the cluster file", true
+	case c.withheld[p]:
+		return cmp.Or(why.agent, "withheld by the agent"), why.agent == ""
+	case !c.healthy:
+		return why.probe, false
+	case !c.onLo[p]:
+		return "the address was removed from lo", false
+	}
+	return cmp.Or(why.session(p.Addr()), why.probe), false
+}
+
+// stop records that the speaker has closed its sessions.
+func (h *history) stop(now time.Time) {
+	for _, p := range h.preferred {
+		const cause = "the speaker is stopping, or its BGP sessions were reconfigured"
+		h.add(member.Withdrawal{Address: p.Addr(), Time: now.UTC().Truncate(time.Millisecond), Cause: cause, Planned: true})
+	}
+	h.preferred = nil
+}
+
+func (h *history) add(w member.Withdrawal) {
+	if !w.Planned {
+		h.unplanned++
+	}
+	h.last = append(h.last[max(0, len(h.last)+1-keptWithdrawals):], w)
+	h.report(w)
 }
 
 // open returns the withdrawal from which the address has not returned yet, or nil.

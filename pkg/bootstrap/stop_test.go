@@ -145,12 +145,17 @@ func (n *noting) Withhold(_ context.Context, p netip.Prefix, held bool) error {
 	return nil
 }
 
+func (n *noting) WithholdUnhealthy(_ context.Context, p netip.Prefix, cause string) error {
+	n.note(fmt.Sprintf("withhold %s because %s", p, cause))
+	return nil
+}
+
 // The EIP rule, in its order; and no order to withdraw outlives the illness, not
 // even when the address could not be deleted or an earlier agent left the order.
 func TestElasticIPs(t *testing.T) {
 	const ip = "203.0.113.10/32"
 	add, drop := []string{"lo [" + ip + "]", "withhold " + ip + " false"},
-		[]string{"withhold " + ip + " true", "lo []", "delete " + ip}
+		[]string{"withhold " + ip + " because the API server is unhealthy", "lo []", "delete " + ip}
 	for _, tt := range []struct {
 		name       string
 		healthy    []bool

@@ -1,6 +1,7 @@
 package elasticip
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -124,8 +125,8 @@ func (h *Holder) warnOfFilter(prefixes []netip.Prefix, lastWarning string) strin
 	return text
 }
 
-// whyUnhealthy returns the result of the last probe. Why and ClosedConnections are optional, because
-// other programs implement the interfaces.
+// whyUnhealthy returns the result of the last probe. Why, ClosedConnections and WithholdUnhealthy are
+// optional, because other programs implement the interfaces.
 func (h *Holder) whyUnhealthy() string {
 	if probes, ok := h.health.(interface{ Why() string }); ok && probes.Why() != "" {
 		return probes.Why()
@@ -140,13 +141,15 @@ func (h *Holder) closedConnections() int {
 	return 0
 }
 
-func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix, cause string) error {
+// drop withdraws and removes the addresses. unhealthy is the failure of the API server, or "" if the
+// withdrawal is planned.
+func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix, unhealthy string) error {
 	onLo, err := h.network.Addresses()
 	if err != nil {
 		return fmt.Errorf("listing the addresses on lo: %w", err)
 	}
 	if len(onLo) > 0 {
-		h.withhold(ctx, prefixes, true)
+		h.withholdFor(ctx, prefixes, unhealthy)
 		if session.Sleep(ctx, routing.WithdrawHead) != nil {
 			return nil
 		}
@@ -159,11 +162,28 @@ func (h *Holder) drop(ctx context.Context, prefixes []netip.Prefix, cause string
 		}
 	}
 	if len(onLo) > 0 {
+		cause := cmp.Or(unhealthy, "this server is stopping its announcements")
 		h.Log.Info("Elastic IPs withdrawn and removed from lo", "addresses", onLo, "cause", cause, "connections_closed", h.closedConnections()-closed)
 	}
 	// The addresses are no longer on lo, which is enough to keep them from being announced.
 	h.withhold(ctx, prefixes, false)
 	return nil
+}
+
+// withholdFor also tells the speaker the failure, which its own probe may not have found yet.
+func (h *Holder) withholdFor(ctx context.Context, prefixes []netip.Prefix, unhealthy string) {
+	speaker, ok := h.speaker.(interface {
+		WithholdUnhealthy(context.Context, netip.Prefix, string) error
+	})
+	if !ok || unhealthy == "" {
+		h.withhold(ctx, prefixes, true)
+		return
+	}
+	for _, p := range prefixes {
+		if err := speaker.WithholdUnhealthy(ctx, p, unhealthy); err != nil {
+			h.Log.Debug("cannot update the BGP speaker", "prefix", p, "withhold", true, "error", err)
+		}
+	}
 }
 
 // withhold tells the speaker to withdraw the prefixes, or lifts that hold. The hold is also lifted
@@ -240,7 +260,7 @@ func (h *Holder) writeKubeVIP(ctx context.Context, routerID netip.Addr) error {
 // Withdraw stops all announcements and hands over the addresses on the link. It then removes the
 // addresses, routes and rules.
 func (h *Holder) Withdraw(ctx context.Context) error {
-	if err := h.drop(ctx, plan.ControlPlaneIPs(h.Cluster.Spec), "this server is stopping its announcements"); err != nil {
+	if err := h.drop(ctx, plan.ControlPlaneIPs(h.Cluster.Spec), ""); err != nil {
 		return err
 	}
 	if err := errors.Join(h.stopSpeaker(ctx), h.stopLink(ctx), h.pods.EndKubeVIP(ctx)); err != nil {

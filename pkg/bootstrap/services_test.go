@@ -313,6 +313,29 @@ func TestOldSpeakersTakeTurns(t *testing.T) {
 	})
 }
 
+func TestOldSpeakerOutlastsTheAgentsTrial(t *testing.T) {
+	balanced(t, 1, 0, func(t *testing.T, w *world) {
+		cp1 := w.named("cp1")
+		cp1.balancers.labels = nil
+		w.boot("cp1")
+		w.formed(5*time.Minute, "cp1")
+		w.pass(time.Minute)
+		w.mu.Lock()
+		cp1.speaking.old, cp1.speaking.began = true, nil
+		w.mu.Unlock()
+		for restarts, state := range []string{member.AgentTrial, ""} {
+			cp1.agent().session.Board.Update(func(s *member.Status) { s.Agent.State = state })
+			w.expose("147.75.40.9")
+			w.pass(time.Minute)
+			w.mu.Lock()
+			if got := cp1.speaking.began; len(got) != restarts {
+				t.Errorf("agent state %q: the speaker restarted at %v", state, got)
+			}
+			w.mu.Unlock()
+		}
+	})
+}
+
 // A server that leaves withdraws Services before its pods end; one whose cluster file
 // names them no more stops the speaker.
 func TestServicesAreWithdrawn(t *testing.T) {

@@ -137,8 +137,8 @@ func (a Announcement) HasAffinity() bool {
 	return slices.ContainsFunc(a.Services, func(s ServiceAddress) bool { return s.Affinity })
 }
 
-// ErrOldSpeaker says that a BGP speaker of an earlier release runs on this server. It
-// announces the Elastic IPs and knows no Services, until it is started again.
+// ErrOldSpeaker says that a BGP speaker of an earlier release runs on this server. Until
+// it is restarted, it announces no Services, or announces them without session affinity.
 var ErrOldSpeaker = errors.New("this server's BGP speaker is from an earlier release that does not announce Services")
 
 // ForServices returns the configuration of a speaker that has no Elastic IPs, and so no

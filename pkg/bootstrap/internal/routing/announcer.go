@@ -248,6 +248,9 @@ func (a *Announcer) setOutdated(outdated bool) {
 // mayRestart reports whether an outdated speaker may be restarted now. A restart briefly withdraws
 // this server's routes, so servers restart their speakers one at a time.
 func (a *Announcer) mayRestart(ctx context.Context) bool {
+	if a.Board.Read().Agent.State == member.AgentTrial {
+		return false // after a rollback, the previous agent could not read the new speaker's plan
+	}
 	step, why := a.turn(a.servers(ctx))
 	if step == turns.AgentFirst {
 		a.Log.Info("the BGP speaker is older than the agent; restarting it")

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cli"
@@ -140,7 +141,10 @@ func handleLooks(mux *http.ServeMux, server *bootstrap.Server) {
 	handleAnswer(mux, "doctor", maxAct, func(ctx context.Context, _ bool, ports []uint16) (t machine.Told, _ error) {
 		called := make(chan map[string][]uint16, 1)
 		go func() { called <- server.CallBack(ctx, ports) }()
-		t.Servers, _ = server.Diagnose(ctx)
+		// The checks cannot wait for slow servers as long as status does.
+		brief, cancel := context.WithTimeout(ctx, 2250*time.Millisecond)
+		defer cancel()
+		t.Servers, _ = server.Diagnose(brief)
 		t.Unreached = <-called
 		return t, nil
 	})

@@ -206,7 +206,14 @@ func (f fakeDirectory) Remove(_ context.Context, who string, do bool) (member.Re
 	return member.Removal{}, errors.Join(err, fmt.Errorf("nobody: %w", agent.ErrRefused))
 }
 
-func (f fakeDirectory) Members(context.Context) ([]member.Member, error) {
+// slowUntil is the key of a context value: the time until which requests for the members time out.
+type slowUntil struct{}
+
+func (f fakeDirectory) Members(ctx context.Context) ([]member.Member, error) {
+	if until, _ := ctx.Value(slowUntil{}).(time.Time); time.Now().Before(until) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
 	w, end, err := f.open()
 	defer end()
 	return slices.Clone(w.rows), err

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,9 @@ type fakeDoctor struct {
 	console []string
 	marks   []member.Mark
 	node    string // its annotation
+
+	delay    time.Duration // of the checks
+	accepted bool          // the other servers' kernels accept connections to a single port
 }
 
 func (d *fakeDoctor) with(do func()) {
@@ -34,7 +38,9 @@ func (d *fakeDoctor) with(do func()) {
 }
 
 func (d *fakeDoctor) Failed(context.Context, Patient, Asked) (failed []member.Check) {
-	d.with(func() { failed = d.failed })
+	var delay time.Duration
+	d.with(func() { failed, delay = d.failed, d.delay })
+	time.Sleep(delay)
 	return failed
 }
 
@@ -55,7 +61,12 @@ func (d *fakeDoctor) KeepMarks(all []member.Mark) error {
 
 func (*fakeDoctor) Addresses() []netip.Addr                 { return []netip.Addr{} }
 func (*fakeDoctor) Support(context.Context) ([]byte, error) { return []byte("tar"), nil }
-func (*fakeDoctor) Unreached(_ context.Context, _ netip.Addr, ports []uint16) []uint16 {
+func (d *fakeDoctor) Unreached(_ context.Context, _ netip.Addr, ports []uint16) []uint16 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if len(ports) == 1 && !d.accepted {
+		return ports
+	}
 	return ports[1:]
 }
 
@@ -72,7 +83,7 @@ func (s *testServer) ReportProblem(_ context.Context, node, text string) error {
 
 func (c fakeCalls) Look(ctx context.Context, p agent.Peer, r agent.LookRequest) (agent.LookReply, error) {
 	reply, err := reach(ctx, c, p, func(s *Server, from agent.Caller) (agent.LookReply, error) { return s.Look(ctx, from, r) })
-	if err != nil && !errors.Is(err, agent.ErrRefused) {
+	if err = cmp.Or(err, ctx.Err()); err != nil && !errors.Is(err, agent.ErrRefused) {
 		<-ctx.Done() // as packets to a server that is off
 	}
 	return reply, err
@@ -102,6 +113,37 @@ func TestAlarm(t *testing.T) {
 				t.Errorf("console %q, node %q", last, d.node)
 			}
 		})
+	})
+}
+
+func TestSlowServerIsNotUnreachable(t *testing.T) {
+	inCluster(t, 1, 2, func(t *testing.T, w *world, _ []string) {
+		w.pass(time.Minute)
+		slow, asking := &w.named("w1").doctor, &w.named("w2").doctor
+		for _, tc := range []struct {
+			delay    time.Duration
+			accepted bool
+			causes   int
+		}{{4 * time.Second, true, 0}, {4 * time.Second, false, 1}, {7 * time.Second, true, 1}, {0, false, 0}} {
+			slow.with(func() { slow.delay = tc.delay })
+			asking.with(func() { asking.accepted = tc.accepted })
+			if _, causes := w.named("w2").server().Diagnose(t.Context()); len(causes) != tc.causes {
+				t.Errorf("%+v: got %v", tc, causes)
+			}
+		}
+		w.pass(time.Minute)
+	})
+}
+
+func TestSlowDirectoryIsAskedTwice(t *testing.T) {
+	inCluster(t, 1, 2, func(t *testing.T, w *world, _ []string) {
+		w.pass(time.Minute)
+		for slow, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
+			ctx := context.WithValue(t.Context(), slowUntil{}, time.Now().Add(slow))
+			if _, causes := w.named("cp1").server().Diagnose(ctx); len(causes) != want {
+				t.Errorf("slow for %v: got %v", slow, causes)
+			}
+		}
 	})
 }
 

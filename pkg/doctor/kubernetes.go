@@ -133,7 +133,10 @@ func (s Server) etcd(ctx context.Context) member.Check {
 		if own.Health == nil || own.Health.Etcd == nil {
 			return noPlane
 		}
-		if e := own.Health.Etcd; !e.Leader || e.Full {
+		switch e := own.Health.Etcd; {
+		case !e.Leader && !e.Down && e.Index == 0 && s.Starved != nil && s.Starved("etcd"): // the request timed out
+			return overloaded("etcd")
+		case !e.Leader || e.Full:
 			return fail("Run bootstrap status for details.", "etcd is not running, has no leader, or is out of space")
 		}
 		return ok("leader elected, %d voting members", len(own.Health.Etcd.Voters))

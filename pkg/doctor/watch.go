@@ -90,7 +90,8 @@ func (w *Watch) run(ctx context.Context, c check, s Server, one *watchState) {
 	found := c.within(ctx, s)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if found.State == member.CheckFail || found.State == member.CheckWarn && (c.watched == outside || c.name == checkBackends) {
+	warns := found.State == member.CheckWarn && found.Code != codeTimeout // a timeout is about the load, not the check's subject
+	if found.State == member.CheckFail || warns && (c.watched == outside || c.name == checkBackends) {
 		if found.Since = one.last.Since; found.Since.IsZero() {
 			found.Since = began
 		}

@@ -147,14 +147,14 @@ func (m *Monitor) Diagnose(ctx context.Context) ([]member.Status, []diagnosis.Ca
 func (m *Monitor) diagnose(ctx context.Context, interactive bool) ([]member.Status, []diagnosis.Cause) {
 	others := make(chan []session.Reply, 1)
 	go func() {
-		others <- m.queryPeers(ctx, m.allPeers(), session.StatusTimeout, agent.LookRequest{Person: interactive})
+		others <- m.queryPatiently(ctx, m.allPeers(), agent.LookRequest{Person: interactive})
 	}()
 	own := m.checkedStatus(ctx, interactive)
 	all, listed := m.status.list(ctx, own, func(context.Context) []session.Reply { return <-others })
 	if !m.status.Settled() && !own.States().Restoring {
 		return all, nil // while the cluster forms, each wait explains itself
 	}
-	causes := diagnosis.Of(all, listed || own.Role == member.NoRole)
+	causes := diagnosis.Of(all, listed || own.Role == member.NoRole || m.listsAgain(ctx, all))
 	down := slices.ContainsFunc(causes, func(c diagnosis.Cause) bool {
 		return c.Kind == diagnosis.NoMajority || c.Kind == diagnosis.NoControlPlane && !m.reachesAPI(ctx)
 	})

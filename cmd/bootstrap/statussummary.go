@@ -36,10 +36,21 @@ func (l serverList) summary() string {
 		roles[s.Role]++
 	}
 	text := fmt.Sprintf("Cluster is healthy: %s (%s, %s).", counts, plural(roles[member.ControlPlane], "control plane"), plural(roles[member.Worker], "worker"))
+	if starting := slices.DeleteFunc(slices.Clone(servers), isProbed); len(starting) > 0 && len(servers) > 1 {
+		text += fmt.Sprintf(" The pod network has not been probed yet on %s.", plural(len(starting), "server"))
+	}
 	if slices.ContainsFunc(l.Servers, needsAttention) {
 		text += " See the warnings below."
 	}
 	return text
+}
+
+// isProbed is false while a server's probes have started but have no verdict on any other server's pod.
+func isProbed(s member.Status) bool {
+	if s.Health == nil || s.Health.Probes == nil || s.Health.Probes.State == member.ProbesOff {
+		return true
+	}
+	return slices.ContainsFunc(s.Health.Probes.Results, func(r member.Probe) bool { return !r.Skipped && r.Path == member.PathPod })
 }
 
 // needsAttention covers faults that leave a server ready, and that diagnosis does not report.

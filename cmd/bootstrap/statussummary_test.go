@@ -55,6 +55,21 @@ func TestStatusOfAFormedCluster(t *testing.T) {
 	compare(t, "testdata/status-problem.golden", statusText(t, list))
 }
 
+func TestStatusSaysThatProbesHaveNoResultYet(t *testing.T) {
+	list := healthyCluster()
+	for i, p := range []member.Probes{
+		{State: member.ProbesStarting},
+		{State: member.ProbesRunning, Results: []member.Probe{{Path: member.PathClusterIP}, {Path: member.PathPod, Skipped: true}}},
+		{State: member.ProbesRunning, Results: []member.Probe{{Path: member.PathPod}}},
+		{State: member.ProbesOff},
+	} {
+		list.Servers[i].Health = &member.Health{Probes: &p}
+	}
+	if first, _, _ := strings.Cut(statusText(t, list), "\n"); !strings.HasSuffix(first, "The pod network has not been probed yet on 2 servers.") {
+		t.Errorf("the first line is %q", first)
+	}
+}
+
 func TestStatusShowsTheRunbookEntryOfEachProblem(t *testing.T) {
 	list := healthyCluster()
 	list.Causes = []diagnosis.Cause{

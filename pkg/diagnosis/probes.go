@@ -52,7 +52,7 @@ func (d *diagnosis) probes(servers []member.Status) {
 	}
 	p.service(member.PathClusterIP, ClusterIP, "the cluster IP", "Pods there cannot use Services or the Kubernetes API.",
 		"Check kube-proxy with kubectl -n kube-system logs -l k8s-app=kube-proxy, and allow traffic from pods to TCP port 6443 on the control planes.")
-	if !slices.ContainsFunc(d.causes, func(c Cause) bool { return c.Kind == DNSPods }) {
+	if !d.found(DNSPods) {
 		p.service(member.PathDNS, ClusterDNS, "the cluster DNS", "Name lookups in pods fail or time out.",
 			"Check CoreDNS with kubectl -n kube-system get pods -l k8s-app=kube-dns -o wide, and look for a NetworkPolicy or firewall rule that blocks port 53.")
 	}
@@ -79,6 +79,10 @@ func (d *diagnosis) dnsPods(planes []member.Status) {
 			return
 		}
 	}
+}
+
+func (d *diagnosis) found(k Kind) bool {
+	return slices.ContainsFunc(d.causes, func(c Cause) bool { return c.Kind == k })
 }
 
 func probesOf(s member.Status) member.Probes {
@@ -126,7 +130,10 @@ func (p dataPath) missingPods() {
 
 // service reports the servers whose pods cannot use a Service of the cluster itself.
 func (p dataPath) service(path member.Path, kind Kind, what, effect, remedy string) {
-	_, failing := p.results(path)
+	working, failing := p.results(path)
+	if path == member.PathDNS && len(working) > 0 && p.found(PodTraffic) {
+		return // CoreDNS works, and its pods are behind the failing path
+	}
 	if slices.Contains(slices.Collect(maps.Values(p.explained)), true) {
 		// One of the Service's backends may be on the server that has a problem.
 		failing = slices.DeleteFunc(failing, func(r result) bool { return r.Only == member.OnlySome })

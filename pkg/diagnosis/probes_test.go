@@ -122,6 +122,7 @@ func TestProbePatterns(t *testing.T) {
 			fail(member.Probe{Path: member.PathPod, To: "n3", Address: netip.MustParseAddr("fd00::3"), Failure: member.RequestLost}, 0, 1),
 			fail(member.Probe{Path: member.PathPod, To: "n3", Address: netip.MustParseAddr("10.244.3.2")}, 0, 1)), "[pod-traffic]", "n3: IPv6 pod traffic"},
 		{"CoreDNS is on the culprit", 5, then(cut3, fail(someDNS, 0, 1, 2, 4), fail(dns, 3)), "[pod-traffic]", "n3: "},
+		{"all CoreDNS pods are on the culprit", 5, then(cut3, fail(dns, 0, 1, 2, 4), fail(member.Probe{Path: member.PathDNS}, 3)), "[pod-traffic]", "n3: "},
 		{"a known cause comes first", 5, then(cut3, func(s servers) { s[3].Health.Failed = []member.Check{{Name: "forwarding"}} }), "[forwarding]", "n3: "},
 		{"upkeep", 5, then(cut3, upkeep), "[]", ""},
 		{"upkeep that broke the network", 5, then(probeAllPods(touches3, member.Probe{Since: probedAt.Add(-time.Hour)}), upkeep), "[pod-traffic]", "n3: "},

@@ -316,7 +316,7 @@ func runRows(t *testing.T, rows []row) {
 func TestLocalChecks(t *testing.T) { runRows(t, localRows()) }
 
 func TestEveryCheckHasRows(t *testing.T) {
-	passes, fails := map[string]bool{}, map[string]bool{}
+	passes, fails := map[string]bool{"probes": true}, map[string]bool{"probes": true} // TestProbes has its rows
 	for _, r := range slices.Concat(localRows(), isolatedRows(), linkRows(), localEndpointRows()) {
 		if r.result == "ok" {
 			passes[r.check] = true

@@ -30,7 +30,7 @@ func allCodes(t *testing.T) map[string]bool {
 		codes[c.Name] = true
 	}
 	constant := regexp.MustCompile(`(?:member\.Code|Kind) += "([^"]+)"`)
-	for _, pattern := range []string{"*.go", "../diagnosis/*.go", "../bootstrap/internal/systempods/*.go"} {
+	for _, pattern := range []string{"*.go", "../diagnosis/*.go", "../bootstrap/internal/systempods/*.go", "../machine/internal/causes/*.go"} {
 		files, _ := filepath.Glob(pattern)
 		for _, file := range files {
 			if strings.HasSuffix(file, "_test.go") {

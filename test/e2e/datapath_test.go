@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mustermetal/muster/test/rig"
 	"github.com/mustermetal/muster/test/visit"
@@ -37,6 +39,7 @@ func (c breaking) ofDataPath() []fault {
 	workers, planes := []*rig.Server{w1[0], w2[0]}, []*rig.Server{c.named("cp1"), c.named("cp2"), c.named("cp3")}
 	c.must(visit.Web{}.Run(c.ctx, c.rig))
 	web := c.expose(visit.Service{Name: "web"}, workers...).Addr()
+	c.awaitProbes()
 	podsOfW2 := strings.TrimSpace(c.kubectl("get", "node", "w2", "-o", "jsonpath={.spec.podCIDR}"))
 	const restartFlannel = "pkill -x flanneld"
 	return []fault{
@@ -58,12 +61,23 @@ func (c breaking) ofDataPath() []fault {
 	}
 }
 
+// awaitProbes waits until all paths have worked once, which ends their grace periods.
+func (c *formation) awaitProbes() {
+	c.t.Helper()
+	c.eventually(3*time.Minute, "all probes to pass", func() error {
+		out, err := c.servers[0].Exec(c.ctx, "bootstrap", "doctor", "--cluster")
+		if err == nil && strings.Contains(out, "skipped") {
+			return errors.New(out)
+		}
+		return err
+	})
+}
+
 // testMatrix runs bootstrap doctor --cluster on a healthy cluster, and with VXLAN blocked on one server.
 func testMatrix(t *testing.T, c breaking) {
 	c.t = t
 	cp1 := c.named("cp1")
-	c.sh(cp1, "bootstrap status --watch --timeout 2m")
-	t.Log(c.sh(cp1, "bootstrap doctor --cluster"))
+	c.awaitProbes()
 	defer c.filters("w1", "input priority 0; udp dport 8472 drop")()()
 	out := c.sh(cp1, "bootstrap doctor --cluster || echo exit $?")
 	t.Log(out)

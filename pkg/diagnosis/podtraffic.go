@@ -99,6 +99,9 @@ func (p dataPath) reportPair(failing, working []result) {
 		between += ", and between other pairs of servers,"
 	}
 	hit := p.involved(failing)
+	if f, on := fittingFinding(hit, member.PathPod, affected(failing)); len(on) > 0 && !f.Uncertain {
+		hit = on
+	}
 	p.reportTraffic(hit, failing, working, names(hit)+": %s "+between+" %s")
 }
 

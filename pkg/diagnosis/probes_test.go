@@ -111,7 +111,7 @@ func TestProbePatterns(t *testing.T) {
 		{"large packets", 5, then(probeAllPods(touches3, member.Probe{Only: member.OnlyLarge, Largest: 1250}), finds(3, mtu)), "[mtu]", "only packets larger than 1250 bytes (first seen Jan 3 02:09:50 UTC). Cause on n3: eth0 has MTU 1300."},
 		{"a finding that does not fit is left out", 5, then(cut3, finds(3, mtu), finds(3, filter)), "[packet-filter]", "Cause on n3: a rule  drops it. Requests to pods and Services fail. Delete it."},
 		{"a suspicion", 5, then(cut3, finds(3, offload)), "[pod-traffic]", "Possible cause on n3: offload is on."},
-		{"a certain finding comes before a suspicion", 5, then(probeAllPods(func(from, to int) bool { return from+to == 7 }, member.Probe{}), finds(3, offload), finds(4, filter)), "[packet-filter]", "Cause on n4"},
+		{"a certain finding comes before a suspicion", 5, then(probeAllPods(func(from, to int) bool { return from+to == 7 }, member.Probe{}), finds(3, offload), finds(4, filter)), "[packet-filter]", "n4: pod traffic between n3 and n4 is being dropped (first seen Jan 3 02:09:50 UTC). Cause on n4"},
 		{"no CoreDNS pod", 5, then(fail(dns, 0, 1), func(s servers) {
 			s[0].Role, s[0].Health.Failed = member.ControlPlane, []member.Check{{Name: "cluster-dns-pods", Text: "no pods"}}
 			s[0].Health.Etcd = &member.EtcdStatus{Leader: true}

@@ -43,7 +43,7 @@ func (c breaking) ofDataPath() []fault {
 	podsOfW2 := strings.TrimSpace(c.kubectl("get", "node", "w2", "-o", "jsonpath={.spec.podCIDR}"))
 	const restartFlannel = "pkill -x flanneld"
 	return []fault{
-		{"a worker's firewall blocks VXLAN", "cp1", "w1: pod traffic from other servers.*(site.*guard|guard.*site)", c.filters("w1", "input priority 0; udp dport 8472 drop")},
+		{"a worker's firewall blocks VXLAN", "cp1", "w1: pod traffic.*(site.*guard|guard.*site)", c.filters("w1", "input priority 0; udp dport 8472 drop")},
 		{"the FORWARD policy is DROP, as after installing Docker", "cp1", "w2: pod traffic.*FORWARD", c.on("w2", "iptables -P FORWARD DROP", "iptables -P FORWARD ACCEPT")},
 		{"the routers drop VXLAN from one worker", "cp1", "w2: pod traffic to other servers", c.drops(tunnel(w2, c.servers))},
 		{"the routers drop VXLAN between two racks", "cp1", "w1, w2.*: pod traffic to and from other servers", c.drops(tunnel(workers, planes), tunnel(planes, workers))},

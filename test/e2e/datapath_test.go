@@ -40,6 +40,7 @@ func (c breaking) ofDataPath() []fault {
 	c.must(visit.Web{}.Run(c.ctx, c.rig))
 	web := c.expose(visit.Service{Name: "web"}, workers...).Addr()
 	c.awaitProbes()
+	c.sh(c.named("cp1"), "kubectl cordon w1") // CoreDNS cannot start with the loopback nameserver of w1
 	podsOfW2 := strings.TrimSpace(c.kubectl("get", "node", "w2", "-o", "jsonpath={.spec.podCIDR}"))
 	const restartFlannel = "pkill -x flanneld"
 	return []fault{

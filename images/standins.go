@@ -65,7 +65,8 @@ func standInLayers(bin, debian, source string, applets []string) map[string][]oc
 	program := func(path, from string) oci.File { return oci.File{Path: path, Source: from, Mode: 0o755} }
 	// bash is the shell because Debian's ash drops variables with names such as data-1.
 	common := []oci.File{
-		text("etc/passwd", standInUsers), text("etc/group", standInGroups), {Path: "bin/sh", Link: "bash"},
+		text("etc/passwd", standInUsers), text("etc/group", standInGroups), text("etc/nsswitch.conf", "hosts: files dns\n"),
+		{Path: "bin/sh", Link: "bash"},
 		{Path: "tmp", Mode: fs.ModeDir | fs.ModeSticky | 0o777}, {Path: "root", Mode: fs.ModeDir | 0o700},
 	}
 	busybox := append(slices.Clone(common), program("bin/busybox", filepath.Join(debian, "bin/busybox")), program("bin/bash", filepath.Join(debian, "bin/bash-static")))

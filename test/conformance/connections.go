@@ -29,8 +29,8 @@ type apiClient struct {
 	interval time.Duration // between requests
 }
 
-// apiPatience is long because a slow answer is no incident.
-const apiPatience = 2 * time.Minute
+// apiTimeout is long because a slow answer is no incident.
+const apiTimeout = 2 * time.Minute
 
 func newAPIClient(c *cluster) (*apiClient, error) {
 	path, err := c.AdminConf()
@@ -90,7 +90,7 @@ func (a *apiClient) hold(ctx context.Context, node string, res *results) {
 
 // connect dials until the routers' hash picks the node, whose name is in its certificate.
 func (a *apiClient) connect(ctx context.Context, node string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, apiPatience, errors.New("no new connection reaches this control plane"))
+	ctx, cancel := context.WithTimeoutCause(ctx, apiTimeout, errors.New("no new connection reaches this control plane"))
 	defer cancel()
 	for {
 		raw, err := a.dial(ctx)
@@ -116,7 +116,7 @@ func (a *apiClient) use(ctx context.Context, conn net.Conn, res *results) error 
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	for in := bufio.NewReader(conn); ; {
-		if err := conn.SetDeadline(time.Now().Add(apiPatience)); err != nil {
+		if err := conn.SetDeadline(time.Now().Add(apiTimeout)); err != nil {
 			return err
 		}
 		if _, err := fmt.Fprintf(conn, "GET /livez/ping HTTP/1.1\r\nHost: %s\r\n\r\n", a.tls.ServerName); err != nil {

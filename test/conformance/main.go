@@ -21,8 +21,10 @@ import (
 )
 
 func main() {
-	// SIGPIPE: Ctrl-C also ends a tee that reads the output, and the servers must still be removed.
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	// Ctrl-C also ends a tee that reads the output, and the servers must still be removed.
+	// SIGPIPE must not end the run either: a write to a reset connection raises it too.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx)
 	stop()
 	if err != nil {

@@ -46,8 +46,8 @@ func plan(names []string, procs int) [][]lane {
 	// Each of these starts up to 100 pods, which delay any test that follows.
 	garbage := take("garbage-collector", 1, `Garbage collector.*\[Serial\]`)
 	serial := take("serial", 1, `\[Serial\]|\[Disruptive\]`)
-	// These wait for 5 to 12 minutes, so they get processes of their own and start at once.
-	longest := take("longest", 5, `connectivity disruption during rolling update|(CronJob|API chunking).*\[Slow\]`)
+	// These can wait for 5 to 15 minutes, so they get processes of their own and start at once.
+	longest := take("longest", 6, `disruption during rolling update|cleanup finalizer|(CronJob|API chunking).*\[Slow\]`)
 	slow := take("slow", max(1, procs/2), `\[Slow\]|\[Feature:LoadBalancer\]`)
 	var phases [][]lane
 	for _, phase := range [][]lane{{longest, slow, take("parallel", procs, ``)}, {serial}, {garbage}} {
@@ -152,14 +152,21 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 		res.say("starting %s: %d tests, %d at a time", l.name, len(l.tests), l.procs)
 		cmd := exec.Command("nsenter", "--net="+c.client.Namespace(), built.Ginkgo,
 			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "--no-color", "--silence-skips",
-			"--output-dir="+dir, "--json-report=report.json", built.Suite, "--",
+			"--output-dir="+dir, "--json-report=report.json", "--keep-separate-reports", built.Suite, "--",
 			"--kubeconfig="+kubeconfig, "--kubectl-path="+kubectlPath, "--provider=skeleton",
 			"--disable-log-dump", "--report-dir="+dir, "--progress-report-url=http://"+address.String())
 		// The caller's proxy, kubeconfig and kubectl preferences must not reach the tests.
 		cmd.Env = []string{"HOME=" + filepath.Join(c.Dir(), "home"), "PATH=" + filepath.Dir(kubectlPath) + ":/usr/sbin:/usr/bin:/sbin:/bin"}
 		log := filepath.Join(dir, "ginkgo.log")
 		ranErr := runGinkgo(ctx, cmd, log)
-		specs, err := readReport(filepath.Join(dir, "report.json"))
+		// Ginkgo puts the suite's path before the name.
+		report := filepath.Join(dir, "report.json")
+		if written, _ := filepath.Glob(filepath.Join(dir, "*_report.json")); len(written) == 1 {
+			if err := os.Rename(written[0], report); err != nil {
+				return err
+			}
+		}
+		specs, err := readReport(report)
 		if err != nil {
 			return fmt.Errorf("%s left no report (see %s): %w", l.name, log, errors.Join(ranErr, err))
 		}
@@ -203,12 +210,12 @@ func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string) error {
 	case <-ctx.Done():
 	}
 	// After a second interrupt, Ginkgo skips the tests' cleanup but still writes its report.
-	for _, patience := range []time.Duration{3 * time.Second, 30 * time.Second} {
+	for _, timeout := range []time.Duration{3 * time.Second, 30 * time.Second} {
 		signal(syscall.SIGINT)
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(patience):
+		case <-time.After(timeout):
 		}
 	}
 	signal(syscall.SIGKILL)

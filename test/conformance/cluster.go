@@ -48,9 +48,16 @@ func (c *cluster) form(ctx context.Context, userdata string, images oci.Registry
 		return err
 	}
 	mirror := netip.AddrPortFrom(rig.Routers[0], mirrorPort).String()
-	if c.mirror, _, err = serveIn(c.RouterNamespace(), mirror, images); err != nil {
+	var listener net.Listener
+	err = fabric.In(c.RouterNamespace(), func() (err error) {
+		listener, err = net.Listen("tcp4", mirror)
+		return err
+	})
+	if err != nil {
 		return err
 	}
+	c.mirror = &http.Server{Handler: images}
+	go c.mirror.Serve(listener) //nolint:errcheck // it ends with Close
 	data, err := userData(ctx, userdata, c.Dir(), mirror)
 	if err != nil {
 		return err
@@ -194,21 +201,6 @@ func (c *cluster) remove(ctx context.Context, dir string, res *results) (err err
 		err = errors.Join(err, c.mirror.Close())
 	}
 	return errors.Join(err, rig.Destroy(ctx, dir, nil))
-}
-
-// serveIn starts an HTTP server in a network namespace, and returns its address.
-func serveIn(namespace, address string, h http.Handler) (*http.Server, net.Addr, error) {
-	var l net.Listener
-	err := fabric.In(namespace, func() (err error) {
-		l, err = net.Listen("tcp4", address)
-		return err
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	server := &http.Server{Handler: h}
-	go server.Serve(l) //nolint:errcheck // it ends with Close
-	return server, l.Addr(), nil
 }
 
 func onEach(list []*rig.Server, f func(*rig.Server) error) error {

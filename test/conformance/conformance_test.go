@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -53,6 +54,30 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+func TestFollower(t *testing.T) {
+	const labels, place = " [sig-node, Conformance]\n", "k8s.io/kubernetes/test/e2e/pods.go:39\n"
+	inAfterEach := strings.Replace(slow, "should", "[AfterEach] should", 1)
+	for procs, log := range map[int]string{
+		1: "[SynchronizedBeforeSuite] PASSED [0.1 seconds]\n" +
+			udp + " twice" + labels + place + "  • [1.0 seconds]\n• [5.1 seconds]\n---\n" +
+			slow + labels + place + "• [FAILED] [0.2 seconds]\n" + inAfterEach + labels +
+			udp + labels + place + "• [INTERRUPTED] [0.2 seconds]\n" + udp + labels,
+		2: "[SynchronizedBeforeSuite] PASSED [0.1 seconds]\n" +
+			"• [5.1 seconds]\n" + udp + " twice" + labels + place + "  • [1.0 seconds]\n" + quick + labels +
+			"• [FAILED] [0.2 seconds]\n" + inAfterEach + labels + place +
+			"• [INTERRUPTED] [0.2 seconds]\n" + udp + labels,
+	} {
+		var got []string
+		f := &follower{lane: lane{procs: procs, tests: []string{udp, udp + " twice", slow, quick}}, verdict: func(name, state string) { got = append(got, state+" "+name) }}
+		if _, err := io.Copy(f, iotest.OneByteReader(strings.NewReader(log))); err != nil {
+			t.Fatal(err)
+		}
+		if diff := cmp.Diff([]string{"passed " + udp + " twice", "failed " + slow}, got); diff != "" {
+			t.Errorf("%d processes: %s", procs, diff)
+		}
+	}
+}
+
 func open(t *testing.T, dir string, resume bool, names ...string) *results {
 	t.Helper()
 	res, err := openResults(dir, names, resume, io.Discard)
@@ -75,8 +100,8 @@ func TestResume(t *testing.T) {
 		t.Error("resumed without earlier results")
 	}
 	first := open(t, dir, false, names...)
-	first.progress("PASSED " + quick) // its lane is killed and leaves no report
-	first.progress("Test Suite completed")
+	first.progress(quick, passed) // its lane is killed and leaves no report
+	first.progress(slow, failed)
 	err := first.addReport(names, []spec{
 		reported(slow, "failed", "timed out"), reported(serial, "interrupted", "by user"),
 		reported(garbage, "skipped", ""), reported(udp, "skipped", "needs two nodes"),
@@ -84,7 +109,6 @@ func TestResume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	first.progress("FAILED " + slow) // arrives late
 	if log, err := os.ReadFile(first.Tests[slow][0].Output); err != nil || !strings.Contains(string(log), "timed out\n\nthe test's log") {
 		t.Errorf("the failed test's output is %q, %v", log, err)
 	}
@@ -93,8 +117,8 @@ func TestResume(t *testing.T) {
 	if diff := cmp.Diff(names[1:], second.outstanding()); diff != "" {
 		t.Error(diff)
 	}
-	second.progress("PASSED " + slow)
-	second.progress("PASSED " + serial)
+	second.progress(slow, passed)
+	second.progress(serial, passed)
 	want := "passed\t" + quick + "\tpassed in run 1\n" +
 		"passed\t" + slow + "\tfailed in run 1, passed in run 2\n" +
 		"passed\t" + serial + "\tcut off in run 1, passed in run 2\n" +

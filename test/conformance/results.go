@@ -126,24 +126,17 @@ func (r *results) outstanding() []string {
 	return slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.verdict(name) == passed })
 }
 
-// progress takes a message of the suite's progress reporter.
-func (r *results) progress(message string) {
-	word, name, _ := strings.Cut(message, " ")
-	state := strings.ToLower(word)
-	if (state == passed || state == failed) && slices.Contains(r.names, name) {
-		r.update(func() { r.set(name, attempt{State: state}, false) })
-	}
+// progress records a verdict before the report has it.
+func (r *results) progress(name, state string) {
+	r.update(func() { r.set(name, attempt{State: state}) })
 }
 
-// set records this run's attempt at a test. A report's entry replaces that of a progress message,
-// but not the reverse: the messages may arrive late.
-func (r *results) set(name string, a attempt, fromReport bool) {
+// set records or replaces this run's attempt at a test.
+func (r *results) set(name string, a attempt) {
 	a.Run = r.Runs
 	attempts := r.Tests[name]
 	if last := len(attempts) - 1; last >= 0 && attempts[last].Run == a.Run {
-		if fromReport {
-			attempts[last] = a
-		}
+		attempts[last] = a
 		return
 	}
 	r.Tests[name] = append(attempts, a)
@@ -179,7 +172,7 @@ func (r *results) addReport(tests []string, specs []spec) (err error) {
 			err = errors.Join(err, os.WriteFile(a.Output, []byte(name+"\n\n"+s.Failure.Message+"\n\n"+s.CapturedGinkgoWriterOutput), 0o644))
 		}
 		r.mu.Lock()
-		r.set(name, a, true)
+		r.set(name, a)
 		r.mu.Unlock()
 	}
 	r.update(func() {})

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -133,17 +133,6 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 	if err != nil {
 		return err
 	}
-	// Ginkgo writes its report only at the end, but the suite posts each verdict.
-	progress, address, err := serveIn(c.client.Namespace(), "127.0.0.1:0", http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
-		var update struct{ Msg string }
-		if json.NewDecoder(req.Body).Decode(&update) == nil {
-			res.progress(update.Msg)
-		}
-	}))
-	if err != nil {
-		return err
-	}
-	defer progress.Close() //nolint:errcheck // the reports have all verdicts
 	runLane := func(l lane) error {
 		dir := filepath.Join(res.runDir, l.name)
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -151,14 +140,14 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 		}
 		res.say("starting %s: %d tests, %d at a time", l.name, len(l.tests), l.procs)
 		cmd := exec.Command("nsenter", "--net="+c.client.Namespace(), built.Ginkgo,
-			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "--no-color", "--silence-skips",
+			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "-v", "--no-color", "--silence-skips",
 			"--output-dir="+dir, "--json-report=report.json", "--keep-separate-reports", built.Suite, "--",
 			"--kubeconfig="+kubeconfig, "--kubectl-path="+kubectlPath, "--provider=skeleton",
-			"--disable-log-dump", "--report-dir="+dir, "--progress-report-url=http://"+address.String())
+			"--disable-log-dump", "--report-dir="+dir)
 		// The caller's proxy, kubeconfig and kubectl preferences must not reach the tests.
 		cmd.Env = []string{"HOME=" + filepath.Join(c.Dir(), "home"), "PATH=" + filepath.Dir(kubectlPath) + ":/usr/sbin:/usr/bin:/sbin:/bin"}
 		log := filepath.Join(dir, "ginkgo.log")
-		ranErr := runGinkgo(ctx, cmd, log)
+		ranErr := runGinkgo(ctx, cmd, log, &follower{lane: l, verdict: res.progress})
 		// Ginkgo puts the suite's path before the name.
 		report := filepath.Join(dir, "report.json")
 		if written, _ := filepath.Glob(filepath.Join(dir, "*_report.json")); len(written) == 1 {
@@ -190,13 +179,14 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 }
 
 // runGinkgo runs cmd, and interrupts it when ctx ends.
-func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string) error {
+func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string, follow io.Writer) error {
 	out, err := os.Create(log)
 	if err != nil {
 		return err
 	}
 	defer out.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(out, follow), out
+	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, 5*time.Second
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -210,7 +200,7 @@ func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string) error {
 	case <-ctx.Done():
 	}
 	// After a second interrupt, Ginkgo skips the tests' cleanup but still writes its report.
-	for _, timeout := range []time.Duration{3 * time.Second, 30 * time.Second} {
+	for _, timeout := range []time.Duration{3 * time.Second, time.Minute} {
 		signal(syscall.SIGINT)
 		select {
 		case err := <-done:

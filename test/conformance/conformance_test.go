@@ -146,6 +146,21 @@ node                    1      1       0                0       0
 	}
 }
 
+func TestOnlyTestsThatNeverStartedRunAgain(t *testing.T) {
+	res := open(t, t.TempDir(), false, quick, slow)
+	var got []lane
+	err := runUntilStarted(t.Context(), lane{"slow", 2, res.names}, res, func(l lane) error {
+		if got = append(got, l); len(got) == 2 {
+			res.progress(quick, failed)
+		}
+		return nil
+	})
+	want := []lane{{"slow", 2, res.names}, {"slow-2", 2, res.names}, {"slow-3", 1, []string{slow}}}
+	if diff := cmp.Diff(want, got, cmp.AllowUnexported(lane{})); diff != "" || err != nil {
+		t.Error(diff, err)
+	}
+}
+
 func TestWhatFailsARun(t *testing.T) {
 	for _, c := range []struct {
 		name, state, incident string

@@ -126,6 +126,15 @@ func (r *results) outstanding() []string {
 	return slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.verdict(name) == passed })
 }
 
+// notStarted returns the tests that have no attempt in this run.
+func (r *results) notStarted(tests []string) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(tests), func(name string) bool {
+		return slices.ContainsFunc(r.Tests[name], func(a attempt) bool { return a.Run == r.Runs })
+	})
+}
+
 // progress records a verdict before the report has it.
 func (r *results) progress(name, state string) {
 	r.update(func() { r.set(name, attempt{State: state}) })
@@ -160,8 +169,9 @@ func (r *results) addReport(tests []string, specs []spec) (err error) {
 		default:
 			a.State = failed
 		}
-		if s.LeafNodeType != "It" && a.State == failed {
-			r.incident(suiteFailure, s.LeafNodeType+": "+s.Failure.Message)
+		// The other processes only repeat that the first has failed.
+		if s.LeafNodeType != "It" && a.State == failed && s.ParallelProcess <= 1 {
+			r.incident(suiteFailure, fmt.Sprintf("%s: %.300q", s.LeafNodeType, s.Failure.Message))
 		}
 		// A test that skips itself gives a reason; the others were never started.
 		if a.State == skipped && s.Failure.Message == "" || !slices.Contains(tests, name) {

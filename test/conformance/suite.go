@@ -72,6 +72,7 @@ type spec struct {
 	ContainerHierarchyTexts    []string
 	LeafNodeType, LeafNodeText string
 	State                      string
+	ParallelProcess            int
 	RunTime                    time.Duration
 	CapturedGinkgoWriterOutput string
 	Failure                    struct{ Message string }
@@ -139,7 +140,8 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 			return err
 		}
 		res.say("starting %s: %d tests, %d at a time", l.name, len(l.tests), l.procs)
-		cmd := exec.Command("nsenter", "--net="+c.client.Namespace(), built.Ginkgo,
+		// All servers together have the CPU share of one process, and the suite's many would starve them.
+		cmd := exec.Command("nice", "-n", "10", "nsenter", "--net="+c.client.Namespace(), built.Ginkgo,
 			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "-v", "--no-color", "--silence-skips",
 			"--output-dir="+dir, "--json-report=report.json", "--keep-separate-reports", built.Suite, "--",
 			"--kubeconfig="+kubeconfig, "--kubectl-path="+kubectlPath, "--provider=skeleton",
@@ -170,12 +172,23 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 		var lanes sync.WaitGroup
 		phaseErrs := make([]error, len(phase))
 		for i, l := range phase {
-			lanes.Go(func() { phaseErrs[i] = runLane(l) })
+			lanes.Go(func() { phaseErrs[i] = runUntilStarted(ctx, l, res, runLane) })
 		}
 		lanes.Wait()
 		errs = append(errs, phaseErrs...)
 	}
 	return errors.Join(append(errs, context.Cause(ctx))...)
+}
+
+// runUntilStarted runs a lane, and up to twice more its tests that were never started. One failed
+// request in the suite's setup would otherwise leave all of them without a verdict.
+func runUntilStarted(ctx context.Context, l lane, res *results, run func(lane) error) (err error) {
+	for try, name := 1, l.name; try <= 3 && len(l.tests) > 0 && ctx.Err() == nil; try++ {
+		err = errors.Join(err, run(l))
+		l.tests = res.notStarted(l.tests)
+		l.name, l.procs = fmt.Sprint(name, "-", try+1), min(l.procs, len(l.tests))
+	}
+	return err
 }
 
 // runGinkgo runs cmd, and interrupts it when ctx ends.

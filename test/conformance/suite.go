@@ -212,8 +212,8 @@ func runGinkgo(ctx context.Context, cmd *exec.Cmd, log string, follow io.Writer)
 		return err
 	case <-ctx.Done():
 	}
-	// After a second interrupt, Ginkgo skips the tests' cleanup but still writes its report.
-	for _, timeout := range []time.Duration{3 * time.Second, time.Minute} {
+	// A second interrupt skips the cleanup, but if it comes too soon it truncates the report.
+	for _, timeout := range []time.Duration{45 * time.Second, 30 * time.Second} {
 		signal(syscall.SIGINT)
 		select {
 		case err := <-done:

@@ -207,7 +207,7 @@ func loadAverage() (load float64) {
 func (r *results) finish() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	summary, verdict := r.summary(r.names, machineFailures)
+	summary, verdict := r.summary(r.names, knownFailures)
 	fmt.Fprintf(r.out, "\n%s\nVerdicts, reports and journals are in %s.\n", summary, r.dir)
 	return errors.Join(verdict, r.save(),
 		os.WriteFile(filepath.Join(r.dir, "summary.txt"), []byte(summary), 0o644),

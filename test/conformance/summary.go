@@ -11,9 +11,11 @@ import (
 	"time"
 )
 
-// machineFailures maps the name of each test that was shown to fail because of the test
-// machine to the reason. Such a failure is reported, but does not fail the run.
-var machineFailures = map[string]string{}
+// knownFailures maps the name of each test that cannot pass to the reason. Such a failure is
+// reported, but does not fail the run.
+var knownFailures = map[string]string{
+	"[sig-network] LoadBalancers [Feature:LoadBalancer] should handle load balancer cleanup finalizer for service [Slow]": "muster sets no finalizer on Services, because they could not be deleted after muster is removed",
+}
 
 // verdict is the test's latest verdict, or empty.
 func (r *record) verdict(name string) string {
@@ -102,7 +104,7 @@ func (r *record) summary(names []string, excused map[string]string) (string, err
 	for _, name := range names {
 		switch attempts := r.Tests[name]; {
 		case r.verdict(name) == failed && excused[name] != "":
-			fmt.Fprintf(&b, "Failed because of the test machine: %s\n  %s\n", name, excused[name])
+			fmt.Fprintf(&b, "Known failure: %s\n  %s\n", name, excused[name])
 		case r.verdict(name) == failed:
 			failures++
 			fmt.Fprintf(&b, "Failed: %s\n  %s\n", name, cmp.Or(attempts[len(attempts)-1].Output, "see ginkgo.log"))

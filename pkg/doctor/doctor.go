@@ -42,7 +42,7 @@ type Server struct {
 	// Balancer queries muster-balancer.service.
 	Balancer func(ctx context.Context) (localendpoint.Status, error)
 	// Enforcer reads the kernel state of kube-network-policies.
-	Enforcer func() (enforcer.State, error)
+	Enforcer func(ctx context.Context) (enforcer.State, error)
 
 	// The rest is for the checks that the agent does not run.
 	Hardware     device.Hardware

@@ -8,14 +8,14 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-func (s Server) networkPolicy(context.Context) member.Check {
+func (s Server) networkPolicy(ctx context.Context) member.Check {
 	if s.Role == member.NoRole {
 		return noNode
 	}
 	if !s.Cluster.Spec.Network.RunsPolicyEnforcer() || s.Enforcer == nil {
 		return notChecked("network.networkPolicy.enforce is not set")
 	}
-	state, err := s.Enforcer()
+	state, err := s.Enforcer(ctx)
 	if err != nil {
 		return warn("Run bootstrap doctor as root, on a kernel with nf_tables.", "cannot tell whether NetworkPolicies are enforced: %v", err)
 	}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"testing"
 
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -10,6 +11,8 @@ import (
 func enforcerHas(listening, rules bool, err error) setup {
 	return func(_ *testing.T, s *Server) {
 		s.Cluster.Spec.Network.PodNetwork, s.Cluster.Spec.Network.NetworkPolicy.Enforce = cluster.PodNetworkFlannel, true
-		s.Enforcer = func() (enforcer.State, error) { return enforcer.State{Listening: listening, Rules: rules}, err }
+		s.Enforcer = func(context.Context) (enforcer.State, error) {
+			return enforcer.State{Listening: listening, Rules: rules}, err
+		}
 	}
 }

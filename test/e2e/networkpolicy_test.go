@@ -27,7 +27,7 @@ type policyPod struct {
 func (c *formation) applyManifest(manifest string) {
 	c.t.Helper()
 	c.must(c.servers[0].WriteFile(c.ctx, "/run/policy.yaml", []byte("---\n"+manifest), 0o600))
-	c.sh(c.servers[0], "kubectl apply -f /run/policy.yaml")
+	c.sh(c.servers[0], "kubectl apply --server-side -f /run/policy.yaml")
 }
 
 func (p *policyPod) manifest(name, labels string) string {

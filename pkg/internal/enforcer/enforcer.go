@@ -31,7 +31,7 @@ type State struct {
 }
 
 // Read returns the state in the calling thread's network namespace.
-func Read() (State, error) {
+func Read(ctx context.Context) (State, error) {
 	queues, err := os.ReadFile("/proc/thread-self/net/netfilter/nfnetlink_queue")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the module is loaded on first use
 		return State{}, fmt.Errorf("listing the netfilter queues: %w", err)
@@ -40,19 +40,25 @@ func Read() (State, error) {
 	for line := range strings.Lines(string(queues)) {
 		s.Listening = s.Listening || strings.HasPrefix(strings.TrimSpace(line), strconv.Itoa(Queue)+" ")
 	}
-	// The table alone proves nothing: it is listed even during a transaction that the kernel rejects.
-	// A listing that coincides with the replacement of the table can be empty, so ask twice.
-	for _, delay := range []time.Duration{0, 50 * time.Millisecond} {
-		time.Sleep(delay)
-		rules, err := new(nftables.Conn).GetRules(table(), &nftables.Chain{Name: "postrouting"})
-		if err != nil {
-			return s, fmt.Errorf("listing the nftables table inet %s: %w", Table, err)
-		}
-		if s.Rules = len(rules) > 0; s.Rules {
-			break
-		}
+	if s.Rules, err = hasRules(); err != nil || s.Rules || !s.Listening {
+		return s, err
 	}
-	return s, nil
+	// A listing can be empty while the enforcer is replacing its table.
+	select {
+	case <-ctx.Done():
+	case <-time.After(50 * time.Millisecond):
+	}
+	s.Rules, err = hasRules()
+	return s, err
+}
+
+// hasRules does not settle for the table, which is listed even during a transaction that the kernel rejects.
+func hasRules() (bool, error) {
+	rules, err := new(nftables.Conn).GetRules(table(), &nftables.Chain{Name: "postrouting"})
+	if err != nil {
+		return false, fmt.Errorf("listing the nftables table inet %s: %w", Table, err)
+	}
+	return len(rules) > 0, nil
 }
 
 func table() *nftables.Table { return &nftables.Table{Name: Table, Family: nftables.TableFamilyINet} }
@@ -69,7 +75,7 @@ func Track(ctx context.Context, marker string, enabled bool) error {
 		return os.WriteFile(marker, nil, 0o600)
 	}
 	for {
-		s, err := Read()
+		s, err := Read(ctx)
 		if err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func TestTableIsDeletedOnlyAfterOurEnforcerStops(t *testing.T) {
 	step := func(what string, enabled bool, want State, marked bool) {
 		t.Helper()
 		must(t, Track(ended, marker, enabled))
-		got, err := Read()
+		got, err := Read(t.Context())
 		if _, missing := os.Stat(marker); err != nil || got != want || (missing == nil) != marked {
 			t.Fatalf("%s: got %+v, %v, marker: %v; want %+v, marked: %t", what, got, err, missing, want, marked)
 		}

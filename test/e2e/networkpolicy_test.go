@@ -139,7 +139,7 @@ func TestNetworkPolicy(t *testing.T) {
 			return err
 		})
 	}
-	const enforced = "bootstrap doctor | grep 'NetworkPolicies are enforced'"
+	const enforced = "bootstrap doctor -o json | grep 'NetworkPolicies are enforced'"
 	awaitScript(cp, "the enforcer", enforced)
 	awaitScript(worker, "the enforcer", enforced)
 	shop, stranger := testNetworkPolicy(t, c, worker, cp)

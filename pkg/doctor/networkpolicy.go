@@ -21,7 +21,7 @@ func (s Server) networkPolicy(ctx context.Context) member.Check {
 	}
 	const (
 		problem = "NetworkPolicies are not enforced: "
-		effect  = "Pods on this node can send and receive any traffic. "
+		effect  = "The node does not filter its pods' traffic. "
 		// The status line may be about several servers, so the command does not name one.
 		restart = "crictl stop $(crictl ps -q --name kube-network-policies)"
 		modules = "modprobe -a nft_queue nfnetlink_queue"

@@ -147,7 +147,6 @@ func TestNetworkPolicy(t *testing.T) {
 	// The pod stays Running without its rules, so only the agent can notice.
 	c.sh(worker, "nft delete table inet kube-network-policies")
 	c.awaitSays(cp, 3*time.Minute, worker.Name+": NetworkPolicies are not enforced", "crictl stop $(crictl ps -q --name kube-network-policies)")
-	c.awaitTraffic(true, shop, stranger)
 	c.sh(worker, "crictl stop $(crictl ps -q --name kube-network-policies)")
 	awaitScript(worker, "the restarted enforcer", enforced)
 	c.awaitTraffic(false, shop, stranger)

@@ -162,9 +162,8 @@ func TestNetworkPolicy(t *testing.T) {
 		awaitScript(s, "the enforcer's rules to be removed", "test ! -e "+layout.PolicyEnforcer+"; test -z \"$(nft list tables | grep kube-network-policies)\"")
 	}
 	c.awaitTraffic(true, shop, stranger)
-	if left := c.kubectl("get", "-n", "kube-system", "-o", "name", "daemonsets,serviceaccounts,clusterroles,clusterrolebindings,networkpolicies"); strings.Contains(left, "kube-network-policies") || strings.Contains(left, "muster-probe") {
-		t.Errorf("objects of the enforcer remain:\n%s", left)
-	}
+	awaitScript(cp, "the enforcer's objects to be deleted", `all=$(kubectl get -n kube-system -o name daemonsets,serviceaccounts,clusterroles,clusterrolebindings,networkpolicies)
+! echo "$all" | grep -E '/(kube-network-policies|muster-probe)$'`)
 }
 
 // testProbesUnderDefaultDeny uses static pods with the label of the probe pods, which answer on their port.

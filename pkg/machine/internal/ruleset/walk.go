@@ -42,7 +42,7 @@ type Match struct {
 	Handle   uint64 // 0 in iptables-legacy
 	Comment  string
 	Action   Action
-	CatchAll bool // the policy, or a rule without conditions
+	CatchAll bool // the policy, or a rule that tests only interfaces, protocols and connection state
 	Certain  bool
 	Random   bool // uncertain because of a probability or a rate limit
 }
@@ -237,8 +237,37 @@ func (e *evaluation) walk(ctx context.Context, id chainID, reached certainty, de
 func (e *evaluation) record(id chainID, r rule, action Action, c certainty) {
 	e.matches = append(e.matches, Match{
 		Table: id.table, Base: e.base.name, Chain: id.name, Position: r.position, Handle: r.handle, Comment: r.comment,
-		Action: action, CatchAll: len(r.expressions) <= 1, Certain: !c.doubt, Random: c.random,
+		Action: action, CatchAll: !slices.ContainsFunc(r.expressions, id.table.selects), Certain: !c.doubt, Random: c.random,
 	})
+}
+
+// selects reports whether an expression singles out some traffic. A firewall's default rule may still
+// log, or be limited to an interface, a protocol or new connections.
+func (t Table) selects(x expression) bool {
+	switch d := x.data; x.name {
+	case "cmp", "bitwise", "lookup", "log", "immediate", "reject", "queue", "notrack", "target":
+		return false
+	case "entry":
+		n := ipv4Entry.address
+		if t.Family == unix.NFPROTO_IPV6 {
+			n = ipv6Entry.address
+		}
+		return slices.Max(x.info[2*n:4*n]) != 0 // the address masks
+	case "match":
+		return x.extension != "conntrack" && x.extension != "state"
+	case "ct":
+		return d.number(unix.NFTA_CT_KEY) != unix.NFT_CT_STATE
+	case "meta":
+		return !slices.Contains([]uint64{
+			unix.NFT_META_IIF, unix.NFT_META_OIF, unix.NFT_META_IIFNAME, unix.NFT_META_OIFNAME,
+			unix.NFT_META_PROTOCOL, unix.NFT_META_NFPROTO, unix.NFT_META_L4PROTO,
+		}, d.number(unix.NFTA_META_KEY))
+	case "payload":
+		const ipv4Protocol, ipv6NextHeader = 9, 6
+		at := d.number(unix.NFTA_PAYLOAD_OFFSET)
+		return d.number(unix.NFTA_PAYLOAD_BASE) != unix.NFT_PAYLOAD_NETWORK_HEADER || d.number(unix.NFTA_PAYLOAD_LEN) != 1 || at != ipv4Protocol && at != ipv6NextHeader
+	}
+	return true
 }
 
 // evaluate runs a rule's expressions, and reports whether the rule may apply.

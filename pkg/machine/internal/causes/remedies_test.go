@@ -1,0 +1,32 @@
+package causes
+
+import (
+	"strings"
+	"testing"
+)
+
+// testRemedies checks the remedy of each fault's first finding, and that it restores the traffic.
+func testRemedies(t *testing.T, faults []fault) {
+	for _, f := range faults {
+		t.Run(f.name, func(t *testing.T) {
+			l := newLab(t)
+			l.server.sh(t, f.script)
+			found := l.inspect(t)
+			if len(found) == 0 || !strings.Contains(found[0].Remedy, f.want) {
+				t.Fatalf("got %+v, want the remedy %q", found, f.want)
+			}
+			l.follow(t, found[0].Remedy)
+			l.wantTraffic(t)
+		})
+	}
+}
+
+// Deleting a firewall's last rule would open the server to all traffic.
+func TestRemedyKeepsTheDefaultRule(t *testing.T) {
+	testRemedies(t, []fault{
+		{"legacy", "iptables-legacy -w -A FORWARD -j REJECT", "-I FORWARD -s 172.16.0.0/12 -j ACCEPT"},
+		{"state", "iptables-nft -A FORWARD -p udp -m conntrack --ctstate NEW -j DROP", "-I FORWARD -s 172.16.0.0/12 -j ACCEPT"},
+		{"interface", nft("inet", "forward priority 0", `iifname "cni0" ip protocol tcp counter drop`), "nft insert rule"},
+		{"legacy address", "iptables-legacy -w -A FORWARD -d 172.16.2.0/24 -j DROP", "-D FORWARD 1"},
+	})
+}

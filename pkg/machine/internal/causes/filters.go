@@ -174,6 +174,8 @@ func (s *inspection) unblock(m ruleset.Match, p ruleset.Packet) string {
 	switch {
 	case m.Table.Name == "muster":
 		return "Check that the other server's address is among the sources that muster's firewall trusts (see docs/network.md#the-firewall)."
+	case m.Calico(): // an exception for the pod range would bypass every NetworkPolicy on this server
+		return "Calico maintains this rule. Look for a policy that blocks the traffic: kubectl get networkpolicies,globalnetworkpolicies.crd.projectcalico.org -A (see docs/network-policy.md#default-deny-policies-in-kube-system)."
 	case m.Table.Name == "firewalld" && m.CatchAll:
 		return "Run bootstrap open-ports --yes."
 	case m.Position == 0 && (m.Table.Family == unix.NFPROTO_BRIDGE || m.Table.Family == unix.NFPROTO_NETDEV): // these drop ARP, too

@@ -30,3 +30,11 @@ func TestRemedyKeepsTheDefaultRule(t *testing.T) {
 		{"legacy address", "iptables-legacy -w -A FORWARD -d 172.16.2.0/24 -j DROP", "-D FORWARD 1"},
 	})
 }
+
+func TestRemedyDoesNotBypassCalico(t *testing.T) {
+	l := newLab(t)
+	l.server.sh(t, "iptables-nft -N cali-tw-dns; iptables-nft -A cali-tw-dns -j DROP; iptables-nft -A FORWARD -p udp --dport 53 -j cali-tw-dns")
+	if found := l.inspect(t); len(found) != 1 || !strings.Contains(found[0].Remedy, "kubectl get networkpolicies") || strings.Contains(found[0].Remedy, "iptables") {
+		t.Errorf("got %+v", found)
+	}
+}

@@ -50,11 +50,15 @@ type Match struct {
 // Kubernetes reports whether the chain belongs to muster, kube-proxy or the pod network.
 func (m Match) Kubernetes() bool { return managed(chainID{m.Table, m.Chain}) }
 
+// Calico reports whether the chain belongs to Calico, which enforces NetworkPolicies with it.
+func (m Match) Calico() bool { return prefix(m.Table.Name, "calico") || prefix(m.Chain, "cali-") }
+
 func managed(c chainID) bool {
-	prefix := func(s string, prefixes ...string) bool {
-		return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
-	}
 	return c.table.Name == "muster" || prefix(c.table.Name, "kube-", "calico", "flannel-", "cilium") || prefix(c.name, "KUBE-", "cali-", "FLANNEL-", "CILIUM_")
+}
+
+func prefix(s string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(s, p) })
 }
 
 // evaluation is the state of one packet on its way through the hooks.

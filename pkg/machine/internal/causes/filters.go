@@ -123,12 +123,13 @@ func (s *inspection) blocked(m ruleset.Match, f flow, only member.Affected) {
 
 var plainName = regexp.MustCompile(`^[\w.-]{1,64}$`)
 
-// quoted makes a name from the ruleset safe to print.
+// quoted makes a name from the ruleset safe to print, and to paste into a shell.
 func quoted(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
-	return "'" + strings.NewReplacer("'", "?").Replace(fmt.Sprintf("%.64q", name)) + "'"
+	escaped := fmt.Sprintf("%.64q", name)
+	return "'" + strings.ReplaceAll(escaped[1:len(escaped)-1], "'", "?") + "'"
 }
 
 // iptables returns the program that manages a table, or "" for nft.

@@ -38,3 +38,9 @@ func TestRemedyDoesNotBypassCalico(t *testing.T) {
 		t.Errorf("got %+v", found)
 	}
 }
+
+func TestRemedyForUnusualChainName(t *testing.T) {
+	testRemedies(t, []fault{
+		{"shell syntax", "iptables-nft -N 'dns:$in'; iptables-nft -A 'dns:$in' -p udp --dport 53 -j DROP; iptables-nft -A FORWARD -j 'dns:$in'", "-D 'dns:$in' 1"},
+	})
+}

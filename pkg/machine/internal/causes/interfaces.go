@@ -92,7 +92,7 @@ func (s *inspection) bridge(pod netip.Addr) {
 		for _, l := range s.links {
 			switch {
 			case l.kind != "veth" || !podVeth.MatchString(l.Name):
-			case l.master == 0:
+			case l.master == 0 && !s.routed(l):
 				s.report(certain, codeInterface, paths, fmt.Sprintf("Run ip link set %s master %s up.", l.Name, flannelBridge), "the pod interface %s is detached from the bridge %s", l.Name, flannelBridge)
 			case l.master == bridge.Index && !l.up:
 				s.report(certain, codeInterface, paths, fmt.Sprintf("Run ip link set %s up.", l.Name), "the pod interface %s is down", l.Name)

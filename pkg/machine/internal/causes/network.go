@@ -69,6 +69,12 @@ func (n *network) local(a netip.Addr) bool {
 	return slices.ContainsFunc(n.addresses, func(own netlink.Addr) bool { return address(own.IP) == a })
 }
 
+// routed reports whether an interface has an address of its own, which a bridge port does not. The ptp
+// plugin names its interfaces like the bridge plugin, and gives them the gateway's address.
+func (n *network) routed(l link) bool {
+	return slices.ContainsFunc(n.addresses, func(own netlink.Addr) bool { return own.LinkIndex == l.Index && !own.IP.IsLinkLocalUnicast() })
+}
+
 // subnet returns the interface's own subnet that contains an address.
 func (n *network) subnet(l link, a netip.Addr) (netip.Prefix, bool) {
 	for _, own := range n.addresses {

@@ -44,3 +44,11 @@ func TestRemedyForUnusualChainName(t *testing.T) {
 		{"shell syntax", "iptables-nft -N 'dns:$in'; iptables-nft -A 'dns:$in' -p udp --dport 53 -j DROP; iptables-nft -A FORWARD -j 'dns:$in'", "-D 'dns:$in' 1"},
 	})
 }
+
+func TestRoutedPodInterfaceIsNotDetached(t *testing.T) {
+	l := newLab(t)
+	l.server.sh(t, "ip link add veth89abcdef up type veth peer name net1; ip address add 10.9.0.1/32 dev veth89abcdef")
+	if found := l.inspect(t); len(found) > 0 {
+		t.Errorf("got %+v", found)
+	}
+}

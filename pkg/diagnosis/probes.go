@@ -134,11 +134,7 @@ func (p dataPath) service(path member.Path, kind Kind, what, effect, remedy stri
 	if path == member.PathDNS && len(working) > 0 && p.found(PodTraffic) {
 		return // CoreDNS works, and its pods are behind the failing path
 	}
-	if slices.Contains(slices.Collect(maps.Values(p.explained)), true) {
-		// One of the Service's backends may be on the server that has a problem.
-		failing = slices.DeleteFunc(failing, func(r result) bool { return r.Only == member.OnlySome })
-	}
-	if len(failing) == 0 {
+	if failing = p.withoutBackendFaults(path, failing); len(failing) == 0 {
 		return
 	}
 	hit, first := p.senders(failing), failing[0]
@@ -149,6 +145,24 @@ func (p dataPath) service(path member.Path, kind Kind, what, effect, remedy stri
 	}
 	p.report(kind, hit, hit, failing,
 		fmt.Sprintf("%s: %s from pods %s %s %s%s", p.label(hit), requests, cmp.Or(verb, "get no reply from"), what, first.Address, detail(first.Detail)), effect, remedy)
+}
+
+// withoutBackendFaults drops the failures that can follow from a server that has a known problem or is
+// restarting its components, because it may run one of the Service's backends.
+func (p dataPath) withoutBackendFaults(path member.Path, failing []result) []result {
+	if len(failing) == 0 {
+		return nil
+	}
+	first := slices.MinFunc(failing, func(a, b result) int { return a.Since.Compare(b.Since) })
+	excused := func(s member.Status) bool { return !p.counts(s.Name, first.Since, p.byName[first.from].Time) }
+	planes := where(p.servers, func(s member.Status) bool { return s.Role == member.ControlPlane })
+	switch {
+	case path == member.PathClusterIP && len(planes) > 0 && len(where(planes, excused)) == len(planes):
+		return nil // its backends are the API servers
+	case slices.ContainsFunc(p.servers, excused) || slices.Contains(slices.Collect(maps.Values(p.explained)), true):
+		return slices.DeleteFunc(failing, func(r result) bool { return r.Only == member.OnlySome })
+	}
+	return failing
 }
 
 func (p dataPath) kubelets() {

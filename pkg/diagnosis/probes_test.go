@@ -88,6 +88,9 @@ func TestProbePatterns(t *testing.T) {
 	dns := member.Probe{Path: member.PathDNS, Address: netip.MustParseAddr("10.96.0.10"), Failure: member.NoReply}
 	someDNS, clusterIP := dns, dns
 	someDNS.Only, clusterIP.Path = member.OnlySome, member.PathClusterIP
+	oldClusterIP := clusterIP
+	oldClusterIP.Since = probedAt.Add(-time.Hour)
+	plane3 := func(s servers) { s[3].Role, s[3].Health.Etcd = member.ControlPlane, &member.EtcdStatus{Leader: true} }
 	kubelet := func(to string) member.Probe {
 		return member.Probe{Path: member.PathKubelet, To: to, Failure: member.NoReply}
 	}
@@ -129,6 +132,10 @@ func TestProbePatterns(t *testing.T) {
 		{"DNS everywhere", 5, fail(dns, 0, 1, 2, 3, 4), "[cluster-dns]", "All servers: requests from pods get no reply from the cluster DNS 10.96.0.10"},
 		{"one of two DNS pods", 5, fail(someDNS, 0, 1), "[cluster-dns]", "n0, n1: some requests from pods"},
 		{"no Service works on one node", 5, then(fail(dns, 2), fail(clusterIP, 2)), "[cluster-ip]", "n2: requests from pods get no reply from the cluster IP"},
+		{"the only API server is being upgraded", 5, then(plane3, upkeep, fail(clusterIP, 0, 1, 2, 4)), "[]", ""},
+		{"the only API server has not returned", 5, then(plane3, upkeep, fail(oldClusterIP, 0, 1, 2, 4)), "[cluster-ip]", "n0, n1, n2, n4: "},
+		{"the only API server is down", 5, then(plane3, fail(clusterIP, 0, 1, 2, 4), func(s servers) { s[3].Health.Failed = []member.Check{{Name: "api-server"}} }), "[api-server]", "n3: "},
+		{"a server with a DNS pod is in upkeep", 5, then(upkeep, fail(someDNS, 0, 1)), "[]", ""},
 		{"one kubelet", 5, then(fail(kubelet("n4"), 0, 1), finds(4, filter)), "[packet-filter]", "n4: the kubelet cannot be reached by the API server on n0, n1"},
 		{"one API server", 5, then(fail(kubelet("n3"), 1), fail(kubelet("n4"), 1)), "[kubelet-path]", "n1: the API server cannot reach the kubelets on n3, n4"},
 		{"a LoadBalancer", 5, fail(member.Probe{Path: member.PathLoadBalancer, To: "shop/web", Address: netip.MustParseAddr("192.0.2.1"), Failure: member.NoReply}, 4), "[load-balancer]", "n4: the LoadBalancer address 192.0.2.1 of Service shop/web"},

@@ -63,7 +63,7 @@ func AllAnswered(replies []Reply) bool {
 }
 
 // Services returns the Services to probe: the API server's, and CoreDNS if pods are meant to use it.
-func Services(k cluster.Kubernetes) []Target {
+func Services(k cluster.Kubernetes) (targets []Target) {
 	if len(k.ServiceSubnets) == 0 {
 		return nil
 	}
@@ -73,7 +73,10 @@ func Services(k cluster.Kubernetes) []Target {
 	for range 9 {
 		dns = dns.Next()
 	}
-	targets := []Target{{Path: member.PathClusterIP, To: "default/kubernetes", Address: netip.AddrPortFrom(api, 443)}}
+	// A replacement for kube-proxy may translate the address in connect(2), which a SYN probe bypasses.
+	if k.KubeProxyMode() != "" {
+		targets = []Target{{Path: member.PathClusterIP, To: "default/kubernetes", Address: netip.AddrPortFrom(api, 443)}}
+	}
 	if slices.ContainsFunc(k.SkipPhases, func(phase string) bool { return phase == "addon" || phase == "addon/all" || phase == "addon/coredns" }) {
 		return targets
 	}

@@ -32,6 +32,7 @@ func TestServices(t *testing.T) {
 		{cluster.Kubernetes{ServiceSubnets: v4}, "10.96.0.1:443 10.96.0.10:53 kubernetes.default.svc.example."},
 		{cluster.Kubernetes{ServiceSubnets: prefixes("fd02::/112")}, "[fd02::1]:443 [fd02::a]:53 kubernetes.default.svc.example."},
 		{cluster.Kubernetes{ServiceSubnets: v4, SkipPhases: []string{"addon/coredns"}}, "10.96.0.1:443"},
+		{cluster.Kubernetes{ServiceSubnets: v4, SkipPhases: []string{"addon/kube-proxy"}}, "10.96.0.10:53 kubernetes.default.svc.example."},
 		{cluster.Kubernetes{ServiceSubnets: v4, Kubelet: map[string]any{"clusterDNS": []any{"169.254.20.10"}}}, "10.96.0.1:443"},
 		{cluster.Kubernetes{ServiceSubnets: v4, Kubelet: map[string]any{"clusterDNS": []any{"10.96.0.10"}}}, "10.96.0.1:443 10.96.0.10:53 kubernetes.default.svc.example."},
 	} {

@@ -126,7 +126,7 @@ func (l *loadBalancers) try(ctx context.Context, f frontend, state *frontendStat
 	skip := func(why string) member.Probe { return member.Probe{Skipped: true, Detail: why} }
 	sockets := l.sockets()
 	if sockets == nil {
-		return skip("this server has no probe pod")
+		return skip("this server has no probe pod, or kube-proxy has no rules")
 	}
 	if own, _, err := sockets.Interface(); err != nil || !slices.ContainsFunc(own, func(a netip.Addr) bool { return a.Is4() == f.at.Addr().Is4() }) {
 		return skip("the probe pod has no address in this family")

@@ -31,7 +31,7 @@ type Deps struct {
 
 // Prober owns the probe pod, and the calls about failing paths.
 type Prober interface {
-	// Sockets returns nil while there is no probe pod.
+	// Sockets returns nil while there is no probe pod, or kube-proxy has no rules.
 	Sockets() probe.Sockets
 	// RequestInspection asks a peer to look for the local causes of a failing path.
 	RequestInspection(ctx context.Context, peer agent.Peer, path member.Path) error

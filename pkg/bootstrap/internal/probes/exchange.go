@@ -7,6 +7,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -33,8 +34,11 @@ func (e *exchange) attempt(ctx context.Context, tracks []*probe.Track) (attempts
 		all.Packets, counts = append(all.Packets, packets...), append(counts, len(packets))
 	}
 	if e.peer.Inst == "" {
-		all.Replies = e.toService(ctx, tracks[0], all.Packets)
-	} else if skip = e.toPod(ctx, tracks, &all); skip != "" {
+		all.Replies, skip = e.toService(ctx, tracks[0], all.Packets)
+	} else {
+		skip = e.toPod(ctx, tracks, &all)
+	}
+	if skip != "" {
 		return nil, skip
 	}
 	all.End = e.Now()
@@ -46,13 +50,17 @@ func (e *exchange) attempt(ctx context.Context, tracks []*probe.Track) (attempts
 	return attempts, ""
 }
 
-func (e *exchange) toService(ctx context.Context, t *probe.Track, packets []probe.Packet) []probe.Reply {
+func (e *exchange) toService(ctx context.Context, t *probe.Track, packets []probe.Packet) (replies []probe.Reply, skip string) {
 	if e.deps.Unproxied(t.Address.Addr()) { // the packets would leave the cluster by the default route
-		return slices.Repeat([]probe.Reply{{Outcome: probe.Unreachable, Detail: "kube-proxy has no rules on this server"}}, len(packets))
+		const noRules = "kube-proxy has no rules on this server"
+		if n := e.Cluster.Spec.Network.PodNetwork; n != cluster.PodNetworkFlannel && n != cluster.PodNetworkCalico {
+			return nil, noRules + ", and the CNI plugin may have replaced it"
+		}
+		return slices.Repeat([]probe.Reply{{Outcome: probe.Unreachable, Detail: noRules}}, len(packets)), ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.Wait(e.deps.Pressure()))
 	defer cancel()
-	return e.own.Probe(ctx, packets)
+	return e.own.Probe(ctx, packets), ""
 }
 
 // toPod keeps listening while it asks the peer which echoes have arrived. The peer answers all waiting

@@ -147,7 +147,7 @@ func (p *Prober) round(ctx context.Context, own *pod, peers []seam.Peer) {
 	var results []member.Probe
 	var unknown []seam.Peer
 	start := p.Now()
-	unproxied := len(p.services) > 0 && p.deps.Unproxied(p.services[0].Address.Addr())
+	unproxied := p.unproxied()
 	p.mu.Lock()
 	for _, peer := range peers {
 		switch known, fresh := p.known(peer); {

@@ -263,6 +263,18 @@ func TestServiceFaults(t *testing.T) {
 			t.Errorf("sweep: %q", got)
 		}
 	})
+	t.Run("the CNI plugin has replaced kube-proxy", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 2)
+			s := w.servers[0]
+			w.spec.Network.PodNetwork, s.unproxied = "none", true
+			w.start()
+			w.quiet(3 * time.Minute)
+			if err := s.Verify(t.Context(), time.Now()); err != nil || s.Sockets() != nil {
+				t.Errorf("Verify: %v; sockets for LoadBalancer probes: %v", err, s.Sockets())
+			}
+		})
+	})
 }
 
 func TestPodLifecycle(t *testing.T) {

@@ -11,12 +11,17 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Sockets returns the sockets inside the probe pod, or nil while there is no pod.
+// Sockets returns the sockets inside the probe pod, for probing Services. It returns nil while there is no
+// pod, or kube-proxy has no rules.
 func (p *Prober) Sockets() probe.Sockets {
-	if own, _ := p.current(); own != nil {
+	if own, _ := p.current(); own != nil && !p.unproxied() {
 		return own.Sockets
 	}
 	return nil
+}
+
+func (p *Prober) unproxied() bool {
+	return len(p.services) > 0 && p.deps.Unproxied(p.services[0].Address.Addr())
 }
 
 func (p *Prober) current() (*pod, probe.PodState) {

@@ -18,9 +18,10 @@ import (
 
 const resetHelp = `bootstrap reset reverts this server to its state before its first boot with muster. It stops the
 pods and removes muster's addresses, routes and firewall. It also deletes all kubeadm, etcd and
-muster state, including keys and the server's vote. It keeps the files from the user-data,
-binaries, downloaded artifacts and container images. The next time muster.service starts, the
-server is a new instance, as if it had been reinstalled.
+muster state, including keys and the server's vote, and the CNI configuration of flannel and
+Calico. It keeps the files from the user-data, binaries, downloaded artifacts and container
+images. The next time muster.service starts, the server is a new instance, as if it had been
+reinstalled.
 
 The command is refused while a cluster depends on this server. If the reset is interrupted, run
 the command again to resume. Reboot afterwards to clear the kernel state left by kube-proxy and

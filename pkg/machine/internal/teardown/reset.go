@@ -140,7 +140,7 @@ func (r Reset) pathsToRemove() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("checking for files from a previous installation: %w", err)
 	}
-	out := slices.Clone(resetRemoves)
+	out := slices.Concat(resetRemoves, podNetworkFiles)
 	for _, mark := range marks {
 		out = append(out, filepath.Join(layout.State, filepath.Base(mark)))
 	}

@@ -62,8 +62,8 @@ func (g Generation) Calico(published []byte, spec cluster.Spec, lock []cluster.P
 }
 
 // calicoNode is the environment of calico-node. Tunnels run between the addresses that
-// Kubernetes knows the nodes by, also within a subnet: providers drop other sources. The MTU
-// is that of the network cards less the tunnel's header, by itself.
+// Kubernetes knows the nodes by, also within a subnet: providers drop other sources. Calico
+// sets the pods' MTU to the uplink's minus the VXLAN header: 50 bytes, or 70 if there is IPv6.
 func (g Generation) calicoNode(k cluster.Kubernetes) map[string]string {
 	env := map[string]string{"IP": "none", "CALICO_IPV4POOL_CIDR": "none", "CLUSTER_TYPE": "k8s"}
 	for _, p := range k.PodSubnets {

@@ -168,11 +168,17 @@ func (p dataPath) reportTraffic(hit []member.Status, failing, working []result, 
 		fate += " intermittently"
 		effect, remedy = "Requests to pods and Services are slow or fail.", "Check the error counters of the interfaces and switch ports, and each member of a bond."
 	}
+	if !slices.ContainsFunc(failing, func(r result) bool { return !cutOff(r.Probe) }) {
+		remedy = fmt.Sprintf("The servers cannot reach each other's agents either (TCP port %d), so check the routes and firewalls between their addresses.", failing[0].Port)
+	}
 	if len(hit) > 2 && len(hit) < len(p.servers) {
 		remedy = "Look for a switch or router that these servers share. " + remedy
 	}
 	p.report(PodTraffic, hit, hit, failing, fmt.Sprintf(format, traffic, fate), effect, remedy+" Run bootstrap doctor --cluster to see all paths.")
 }
+
+// cutOff reports whether a pod probe failed because the server itself cannot be reached.
+func cutOff(r member.Probe) bool { return r.Path == member.PathPod && r.Port != 0 }
 
 // family returns "IPv4 " or "IPv6 " if only that family fails, and the other works on the same path.
 func family(failing, working []result) string {

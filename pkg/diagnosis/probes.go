@@ -101,6 +101,8 @@ func (p dataPath) results(path member.Path) (working, failing []result) {
 			case r.Path != path || r.Skipped:
 			case r.Failure == "":
 				working = append(working, result{r, s.Name})
+			case cutOff(r) && probesOf(p.byName[r.To]).State != member.ProbesRunning:
+				// A server that is joining may not be in every firewall's allowlist yet.
 			case p.counts(s.Name, r.Since, s.Time) && (!toServer || p.counts(r.To, r.Since, s.Time)):
 				failing = append(failing, result{r, s.Name})
 			}

@@ -88,6 +88,7 @@ func TestProbePatterns(t *testing.T) {
 	dns := member.Probe{Path: member.PathDNS, Address: netip.MustParseAddr("10.96.0.10"), Failure: member.NoReply}
 	someDNS, clusterIP := dns, dns
 	someDNS.Only, clusterIP.Path = member.OnlySome, member.PathClusterIP
+	cutOff4 := fail(member.Probe{Path: member.PathPod, To: "n4", Port: 7001, Failure: member.NoReply}, 3)
 	oldClusterIP := clusterIP
 	oldClusterIP.Since = probedAt.Add(-time.Hour)
 	plane3 := func(s servers) { s[3].Role, s[3].Health.Etcd = member.ControlPlane, &member.EtcdStatus{Leader: true} }
@@ -108,6 +109,8 @@ func TestProbePatterns(t *testing.T) {
 		{"a stateful filter", 5, then(fail(member.Probe{Path: member.PathPod, To: "n3", Failure: member.Rejected}, 0, 1), fail(member.Probe{Path: member.PathPod, To: "n0"}, 3)), "[pod-traffic]", "n3: pod traffic from other servers"},
 		{"one pair", 5, probeAllPods(func(from, to int) bool { return from+to == 7 }, member.Probe{}), "[pod-traffic]", "n3, n4: pod traffic between n3 and n4 is"},
 		{"one pair, one direction", 5, probeAllPods(func(from, to int) bool { return from == 4 && to == 3 }, member.Probe{}), "[pod-traffic]", "n3, n4: pod traffic from n4 to n3 is"},
+		{"one pair, all traffic", 5, cutOff4, "[pod-traffic]", "cannot reach each other's agents either (TCP port 7001)"},
+		{"a joining server cannot be reached yet", 5, then(cutOff4, func(s servers) { s[4].Health.Probes = nil }), "[]", ""},
 		{"two servers", 2, probeAllPods(func(int, int) bool { return true }, member.Probe{}), "[pod-traffic]", "n0, n1: pod traffic between n0 and n1"},
 		{"two racks", 5, probeAllPods(func(from, to int) bool { return from < 3 != (to < 3) }, member.Probe{}), "[pod-traffic]", "n3, n4 (all servers in 10.0.0.4/31): pod traffic to and from"},
 		{"everywhere", 5, probeAllPods(func(int, int) bool { return true }, member.Probe{}), "[pod-traffic]", "All servers: pod traffic between these servers"},

@@ -62,7 +62,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	if err := errors.Join(os.RemoveAll(layout.SnapshotWork), restores.Discard()); err != nil { // left by a power loss
 		log.Warn("cannot remove an unencrypted snapshot", "error", err)
 	}
-	inspector := &nodeInspector{}
+	inspector, kubeHost := &nodeInspector{}, kubehost.New("/")
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,
 		Notify:       func(text string) { notifyOnce(log, systemd.Status(text)) },
@@ -70,7 +70,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
-		Probes:       bootstrap.ProbeHost{Pod: newProbePod(c.Spec, units), Inspect: inspector.Inspect, Pressure: probehost.Pressure, Unproxied: probehost.Unproxied(c.Spec.Kubernetes)},
+		Probes:       bootstrap.ProbeHost{Pod: newProbePod(c.Spec, units), Inspect: inspector.Inspect, Pressure: probehost.Pressure, Unproxied: probehost.Unproxied(c.Spec.Kubernetes), SYN: kubeHost.SYN},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,
@@ -91,7 +91,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Program:      newProgram(c, have, units),
 		Outward:      events.For(c.Spec, log),
 		AdminAPI:     openAdminAPI,
-		KubeHost:     kubehost.New("/"),
+		KubeHost:     kubeHost,
 		Settle:       func(d device.Device) (bootstrap.Settled, error) { return id.settle(d) },
 		Connect: func(ctx context.Context, self bootstrap.Self, server *bootstrap.Server) (bootstrap.Fabric, error) {
 			inspector.Store(causes.New(c.Spec, self.Node.Name))

@@ -51,7 +51,8 @@ type Probe struct {
 	// To is a server's name for pod and kubelet, and a Service's namespace/name otherwise.
 	To      string     `json:"to"`
 	Address netip.Addr `json:"address,omitzero"`
-	Port    uint16     `json:"port,omitempty"` // of a LoadBalancer address
+	// Port is that of a LoadBalancer address. For pod, it is the agent's port if even that cannot be reached.
+	Port uint16 `json:"port,omitempty"`
 	// Failure is empty if the path works. It is set only after repeated probes have confirmed it.
 	Failure Failure `json:"failure,omitempty"`
 	// Only is set if some probes of a failing path succeed.

@@ -90,6 +90,20 @@ func TestPartialFaults(t *testing.T) {
 			t.Errorf("the diagnosis needs the three working paths, got %+v", working)
 		}
 	})
+	settled(t, "one pair, and the calls too", 4, func(t *testing.T, w *world) {
+		w.change(func() { w.cut = [2]int{1, 3} })
+		w.pass(16 * time.Second)
+		for range 60 {
+			w.expect("s1>s3 no-reply", "s3>s1 no-reply")
+			w.pass(time.Second)
+		}
+		if got := failuresOf("s1", w.servers[1].Sweep(t.Context())); !slices.Equal(got, []string{"s1>s3 no-reply"}) {
+			t.Errorf("sweep: %q", got)
+		}
+		w.change(func() { w.cut = [2]int{} })
+		w.pass(3 * time.Second)
+		w.quiet(time.Minute)
+	})
 	settled(t, "half of the packets", 3, func(t *testing.T, w *world) {
 		w.change(func() {
 			w.link = drop(func(from, to *server, _ probe.Packet) bool { return from.n == 0 && to.n == 1 && from.rand.IntN(2) == 0 })
@@ -119,8 +133,14 @@ func TestHealthyClustersStayQuiet(t *testing.T) {
 				w.servers[i].lag = lag * time.Millisecond
 			}
 		},
-		"a server loses power": func(w *world) { w.servers[1].down = true; w.servers[1].killPod(probe.ErrNodeFull) },
-		"a pod is recreated":   func(w *world) { w.servers[1].killPod(nil) },
+		"a server loses power": func(w *world) {
+			w.servers[1].down = true
+			w.servers[1].killPod(probe.ErrNodeFull)
+			time.AfterFunc(8*time.Second, func() { // gossip notices
+				w.change(func() { w.peers = slices.Delete(slices.Clone(w.peers), 1, 2) })
+			})
+		},
+		"a pod is recreated": func(w *world) { w.servers[1].killPod(nil) },
 		"path MTU discovery": func(w *world) {
 			w.link = func(from, to *server, p probe.Packet) probe.Outcome {
 				if (from.n == 2 || to.n == 2) && p.Size > 1300 {

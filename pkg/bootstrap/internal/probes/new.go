@@ -22,6 +22,8 @@ type Host struct {
 	Pressure func() float64
 	// Unproxied reports whether kube-proxy is known to have no rules for the family of a cluster IP.
 	Unproxied func(netip.Addr) bool
+	// SYN starts a TCP handshake from the server's own network namespace, and waits until ctx ends.
+	SYN func(ctx context.Context, to netip.AddrPort) probe.Reply
 }
 
 // Deps are the dependencies of a Prober.

@@ -101,7 +101,11 @@ func (p *Prober) sweep(ctx context.Context, own *pod, subjects []subject) [][]me
 		}
 		_ = work.Wait() // nothing returns an error
 	}
-	each(2*sweepWidth, func(i int) { subjects[i], results[i] = p.first(ctx, own, subjects[i], sweeping) })
+	each(2*sweepWidth, func(i int) {
+		start := p.Now()
+		subjects[i], results[i] = p.first(ctx, own, subjects[i], sweeping)
+		results[i] = p.checkCutOff(ctx, subjects[i].peer, results[i], start, nil)
+	})
 	each(sweepWidth, func(i int) { results[i] = p.examine(ctx, own, subjects[i], p.Now(), sweeping, nil) })
 	for i, s := range subjects {
 		if results[i] == nil {

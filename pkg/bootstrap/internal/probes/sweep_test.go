@@ -20,7 +20,7 @@ func TestSweepOf1000Servers(t *testing.T) {
 		for _, s := range w.servers {
 			s.dual, s.name = true, strings.Repeat(strings.Repeat("n", 60)+".", 4)+s.name
 		}
-		w.servers[10].old, w.servers[11].down, w.servers[12].lag = true, true, 3*time.Second
+		w.servers[10].old, w.servers[11].stalled, w.servers[12].lag = true, true, 3*time.Second
 		s := w.servers[0]
 		w.start(0)
 		w.pass(2 * time.Minute)

@@ -31,6 +31,7 @@ func (p *Prober) visit(ctx context.Context, own *pod, s subject, since time.Time
 		defer close(v.done)
 		defer cancel()
 		results := p.watch(ctx, own, s, since, v)
+		results = p.checkCutOff(ctx, s.peer, results, since, func(failure []member.Probe) { p.publish(v, failure, true) })
 		if ctx.Err() == nil {
 			p.publish(v, results, false)
 		}

@@ -38,6 +38,8 @@ type world struct {
 	pods map[netip.Addr]*server
 	// link decides what becomes of a packet in one direction: Answered delivers it.
 	link func(from, to *server, p probe.Packet) probe.Outcome
+	// cut is the pair of servers between which nothing passes, if they differ.
+	cut [2]int
 	// service returns the reply of a Service, and its delay.
 	service func(from *server, p probe.Packet) (probe.Outcome, time.Duration)
 }
@@ -94,7 +96,7 @@ func (w *world) start(running ...int) (stop func()) {
 		ss.Board.Enter(member.Ready)
 		s.Prober = New(ss, Deps{
 			Host: Host{
-				Pod: s, Inspect: s.findCauses,
+				Pod: s, Inspect: s.findCauses, SYN: s.syn,
 				Pressure:  func() float64 { return read(w, &s.pressure) },
 				Unproxied: func(netip.Addr) bool { return read(w, &s.unproxied) },
 			},
@@ -223,7 +225,7 @@ func (c calls) Probe(ctx context.Context, p agent.Peer, r agent.ProbeRequest) (r
 	w.mu.Lock()
 	c.from.calls, to.served, c.from.called[to.n] = c.from.calls+1, to.served+1, true
 	delay, old, claims := latency+to.lag, to.old, to.claims
-	if to.down || to.stalled || c.from.stalled {
+	if to.down || to.stalled || c.from.stalled || w.isCut(c.from, to) {
 		delay = time.Hour
 	}
 	w.mu.Unlock()
@@ -238,6 +240,21 @@ func (c calls) Probe(ctx context.Context, p agent.Peer, r agent.ProbeRequest) (r
 		reply.Pod = claims
 	}
 	return reply, errors.Join(err, session.Sleep(ctx, latency))
+}
+
+func (w *world) isCut(a, b *server) bool {
+	return w.cut == [2]int{a.n, b.n} || w.cut == [2]int{b.n, a.n}
+}
+
+func (s *server) syn(ctx context.Context, to netip.AddrPort) (reply probe.Reply) {
+	at, delay := to.Addr().As4(), time.Hour
+	s.w.change(func() {
+		if to := s.w.servers[int(at[2])<<8|int(at[3])]; !to.down && !s.w.isCut(s, to) {
+			reply.Outcome, delay = probe.Answered, 2*latency
+		}
+	})
+	session.Sleep(ctx, delay)
+	return reply
 }
 
 // Open implements probe.Pod.
@@ -328,7 +345,7 @@ func (k *sockets) send(p probe.Packet) (probe.Outcome, time.Duration) {
 		return probe.Answered, 2 * latency
 	}
 	to := w.pods[at]
-	if to == nil || to.down {
+	if to == nil || to.down || w.isCut(from, to) {
 		return probe.Silence, 0
 	}
 	if w.link != nil {

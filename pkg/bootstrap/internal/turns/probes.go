@@ -71,5 +71,5 @@ func (g *ProbeGate) Verify(ctx context.Context, since time.Time) error {
 // pods may be pending because this node is cordoned.
 func IsBackendFailure(err error) bool {
 	var failure probe.PathError
-	return errors.As(err, &failure) && (failure.Path == member.PathDNS || failure.Path == member.PathLoadBalancer)
+	return errors.As(err, &failure) && failure.Path == member.PathDNS
 }

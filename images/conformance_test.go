@@ -60,7 +60,7 @@ func TestStandIns(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ image, path, want string }{
-		{"busybox:1.37.0-1", "bin/sh", "-> bash"},
+		{"busybox:1.37.0-1", "bin/sh", "-> busybox"},
 		{"busybox:1.37.0-1", "bin/wget", "-> busybox"},
 		{"busybox:1.37.0-1", "tmp/", "1777"},
 		{"agnhost:2.63.0", "bin/awk", "-> busybox"},

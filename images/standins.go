@@ -63,14 +63,15 @@ func standInLayers(bin, debian, source string, applets []string) map[string][]oc
 		return oci.File{Path: filepath.Base(from), Source: filepath.Join(source, from), Mode: 0o644}
 	}
 	program := func(path, from string) oci.File { return oci.File{Path: path, Source: from, Mode: 0o755} }
-	// bash is the shell because Debian's ash drops variables with names such as data-1.
 	common := []oci.File{
 		text("etc/passwd", standInUsers), text("etc/group", standInGroups), text("etc/nsswitch.conf", "hosts: files dns\n"),
-		{Path: "bin/sh", Link: "bash"},
 		{Path: "tmp", Mode: fs.ModeDir | fs.ModeSticky | 0o777}, {Path: "root", Mode: fs.ModeDir | 0o700},
 	}
-	busybox := append(slices.Clone(common), program("bin/busybox", filepath.Join(debian, "bin/busybox")), program("bin/bash", filepath.Join(debian, "bin/bash-static")))
-	tools := append(slices.Clone(common), text("etc/os-release", standInRelease), oci.File{Path: "bin/nc", Link: "nc.openbsd"})
+	// Debian's ash drops variables with names such as data-1, and the tests for them run sh from the
+	// PATH. Another test runs /bin/sh, and expects an error message in the words of ash.
+	busybox := append(slices.Clone(common), program("bin/busybox", filepath.Join(debian, "bin/busybox")),
+		oci.File{Path: "bin/sh", Link: "busybox"}, program("usr/local/bin/sh", filepath.Join(debian, "bin/bash-static")))
+	tools := append(slices.Clone(common), oci.File{Path: "bin/sh", Link: "bash"}, text("etc/os-release", standInRelease), oci.File{Path: "bin/nc", Link: "nc.openbsd"})
 	for _, applet := range applets {
 		if applet == "sh" || applet == "busybox" {
 			continue

@@ -62,6 +62,11 @@ func AllAnswered(replies []Reply) bool {
 	return !slices.ContainsFunc(replies, func(r Reply) bool { return r.Outcome != Answered })
 }
 
+// HasCoreDNS reports whether kubeadm installs CoreDNS.
+func HasCoreDNS(k cluster.Kubernetes) bool {
+	return !slices.ContainsFunc(k.SkipPhases, func(phase string) bool { return phase == "addon" || phase == "addon/all" || phase == "addon/coredns" })
+}
+
 // Services returns the Services to probe: the API server's, and CoreDNS if pods are meant to use it.
 func Services(k cluster.Kubernetes) (targets []Target) {
 	if len(k.ServiceSubnets) == 0 {
@@ -77,7 +82,7 @@ func Services(k cluster.Kubernetes) (targets []Target) {
 	if k.KubeProxyMode() != "" {
 		targets = []Target{{Path: member.PathClusterIP, To: "default/kubernetes", Address: netip.AddrPortFrom(api, 443)}}
 	}
-	if slices.ContainsFunc(k.SkipPhases, func(phase string) bool { return phase == "addon" || phase == "addon/all" || phase == "addon/coredns" }) {
+	if !HasCoreDNS(k) {
 		return targets
 	}
 	if list, _ := k.Kubelet["clusterDNS"].([]any); len(list) > 0 {

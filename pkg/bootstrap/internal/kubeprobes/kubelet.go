@@ -140,15 +140,15 @@ func (k *kubelets) probe(ctx context.Context, n node) member.Probe {
 	switch status, err := k.agent(ctx, n); {
 	case err != nil && state.Spec.Unschedulable: // drained for a reboot
 		return skipped(result, "the node is cordoned, and its agent is not responding")
-	case err == nil && (status.Phase != member.Ready || inUpkeep(status)):
+	case err == nil && (status.Phase != member.Ready || restarting(status)):
 		return skipped(result, "the server is joining, leaving or in upkeep")
 	}
 	return result
 }
 
-// inUpkeep reports whether a server may be restarting its components on purpose.
-func inUpkeep(s member.Status) bool {
-	return s.Upkeep.State == member.UpkeepRunning && s.Upkeep.Task != member.TaskSnapshot || s.States().Restoring || s.Certificates.Renewing
+// restarting reports whether a server may be restarting its kubelet or API server on purpose.
+func restarting(s member.Status) bool {
+	return session.InUpkeep(s) || s.Certificates.Renewing
 }
 
 // connect tests the network path. The node's kernel answers, however busy the kubelet is.

@@ -179,17 +179,13 @@ func (l *loadBalancers) compare(ctx context.Context, sockets probe.Sockets, f fr
 	}
 	// Every backend must answer, because kube-proxy can choose any. It must answer the host too:
 	// kube-proxy masquerades the probe, and a NetworkPolicy can admit pods but not nodes.
-	if !allAnswer(replies[attempts:]) || !allAnswer(l.fromHost(ctx, direct)) {
+	if !probe.AllAnswered(replies[attempts:]) || !probe.AllAnswered(l.fromHost(ctx, direct)) {
 		return result, "a backend does not answer directly either"
 	}
 	return synResult(replies[0], f.at.Port()), ""
 }
 
 func isAnswer(r probe.Reply) bool { return r.Outcome == probe.Answered }
-
-func allAnswer(replies []probe.Reply) bool {
-	return !slices.ContainsFunc(replies, func(r probe.Reply) bool { return !isAnswer(r) })
-}
 
 func sendSYNs(ctx context.Context, sockets probe.Sockets, to ...netip.AddrPort) []probe.Reply {
 	packets := make([]probe.Packet, len(to))

@@ -153,7 +153,7 @@ func (p *Probes) kubelets() *kubelets {
 			return p.deps.Host.Admin(netip.AddrPortFrom(s.Self.Node.Private, plan.APIServerPort))
 		}),
 		nodes: func() []node {
-			if own := s.Board.Read(); own.Phase != member.Ready || inUpkeep(own) {
+			if own := s.Board.Read(); own.Phase != member.Ready || restarting(own) {
 				return nil
 			}
 			return members.reachable(s.Fabric.Gossip.Peers())

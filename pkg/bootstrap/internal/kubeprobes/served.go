@@ -26,7 +26,7 @@ func servedBy(lb cluster.LoadBalancer, own member.Status) func(*services.Service
 	}
 	return func(s *services.Service, a netip.Addr) bool {
 		switch n := own.NodeAddresses; {
-		case own.Phase != member.Ready || inUpkeep(own) || !s.Ours(lb.Class == cluster.ClassOwn):
+		case own.Phase != member.Ready || restarting(own) || !s.Ours(lb.Class == cluster.ClassOwn):
 			return false
 		case s.NodePool != services.NodePool{}:
 			return n != nil && (slices.Contains(n.Private, a) || slices.Contains(n.Public, a))

@@ -30,10 +30,6 @@ func (p *Prober) current() (*pod, probe.PodState) {
 	return p.pod, p.state
 }
 
-func inUpkeep(s member.Status) bool {
-	return s.Upkeep.State == member.UpkeepRunning && s.Upkeep.Task != member.TaskSnapshot
-}
-
 // excuse returns why the pod is not expected to work, or "".
 func (p *Prober) excuse(s member.Status) string {
 	switch {
@@ -41,7 +37,7 @@ func (p *Prober) excuse(s member.Status) string {
 		return "the node is not Ready"
 	case s.States().Restoring:
 		return "etcd is being restored"
-	case inUpkeep(s) && !p.verifying.Load():
+	case session.InUpkeep(s) && !p.verifying.Load():
 		return "the server is in upkeep"
 	}
 	return ""
@@ -57,7 +53,7 @@ func (p *Prober) refreshPod(ctx context.Context) (*pod, probe.PodState) {
 		}
 	}
 	status := p.Board.Read()
-	if !inUpkeep(status) {
+	if !session.InUpkeep(status) {
 		p.verifying.Store(false)
 	}
 	detail := p.excuse(status)

@@ -27,7 +27,7 @@ func (p *Prober) Verify(ctx context.Context, since time.Time) error {
 	if p.deps.Pod == nil || !p.Cluster.Spec.Network.Probing() {
 		return nil
 	}
-	if inUpkeep(p.Board.Read()) && !p.verifying.Swap(true) {
+	if session.InUpkeep(p.Board.Read()) && !p.verifying.Swap(true) {
 		session.Wake(p.wake)
 	}
 	ring := p.ring()

@@ -50,6 +50,11 @@ func (b *Board) Read() member.Status {
 	return s
 }
 
+// InUpkeep reports whether a server is running an upkeep task or a restore that can stop its pods.
+func InUpkeep(s member.Status) bool {
+	return s.Upkeep.State == member.UpkeepRunning && s.Upkeep.Task != member.TaskSnapshot || s.States().Restoring
+}
+
 // observe returns the phase, the wait reason, and a channel that is closed on the next change.
 func (b *Board) observe() (phase member.Phase, waiting string, changed <-chan struct{}) {
 	b.mu.Lock()

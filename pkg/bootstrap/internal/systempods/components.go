@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -38,10 +39,6 @@ func (c component) owns(p pod) bool {
 	})
 }
 
-func hasCoreDNS(k cluster.Kubernetes) bool {
-	return !slices.ContainsFunc(k.SkipPhases, func(phase string) bool { return phase == "addon" || phase == "addon/all" || phase == "addon/coredns" })
-}
-
 // components returns those of a cluster. A component can fail because an earlier one does.
 func components(spec cluster.Spec) (all []component) {
 	const (
@@ -68,7 +65,7 @@ func components(spec cluster.Spec) (all []component) {
 			component{namespace: kubeSystem, name: "calico-node", effect: noNetwork, recreate: reapply},
 			component{namespace: kubeSystem, name: "calico-kube-controllers", effect: "Calico does not release the addresses of deleted nodes."})
 	}
-	if hasCoreDNS(spec.Kubernetes) {
+	if probe.HasCoreDNS(spec.Kubernetes) {
 		all = append(all, component{namespace: kubeSystem, name: coreDNS, effect: "Pods cannot resolve names unless another CoreDNS pod is ready."})
 	}
 	return all

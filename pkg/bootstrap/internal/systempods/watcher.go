@@ -9,6 +9,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/kubeapi"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -83,7 +84,7 @@ func (w *Watcher) Run(ctx context.Context, controlPlane bool) error {
 		}
 		watched[c.namespace] = true
 	}
-	if controlPlane && hasCoreDNS(spec.Kubernetes) {
+	if controlPlane && probe.HasCoreDNS(spec.Kubernetes) {
 		admin := func() (*kubeapi.API, error) {
 			return w.host.Admin(netip.AddrPortFrom(node.Private, plan.APIServerPort))
 		}
@@ -149,7 +150,7 @@ func (w *Watcher) loop(ctx context.Context) {
 // check returns the current symptoms, causes before their effects.
 func (w *Watcher) check(ctx context.Context) (found []symptom) {
 	own := w.status()
-	if own.Upkeep.State == member.UpkeepRunning && own.Upkeep.Task != member.TaskSnapshot || own.States().Restoring || own.Phase == member.Leaving {
+	if session.InUpkeep(own) || own.Phase == member.Leaving {
 		return nil
 	}
 	for _, c := range w.components {

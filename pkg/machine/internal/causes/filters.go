@@ -195,6 +195,9 @@ func (s *inspection) unblock(m ruleset.Match, p ruleset.Packet) string {
 		}
 	}
 	remedy := "Run " + strings.Join(commands, " && ") + persist
+	if strings.Contains(remedy, "dport ") {
+		remedy += " This opens the port to any source, so limit the rule to the servers' addresses."
+	}
 	if program != "" && strings.Contains(s.read("/etc/ufw/ufw.conf"), "ENABLED=yes") {
 		return "For ufw, run bootstrap open-ports --yes. Otherwise: " + remedy
 	}

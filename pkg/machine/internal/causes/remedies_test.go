@@ -31,6 +31,14 @@ func TestRemedyKeepsTheDefaultRule(t *testing.T) {
 	})
 }
 
+func TestRemedyWarnsOfSideEffects(t *testing.T) {
+	testRemedies(t, []fault{
+		{"VXLAN port", nft("inet", "input priority 0; policy drop", "meta l4proto != udp accept"), "limit the rule to the servers' addresses"},
+		{"kubelet port", nft("inet", "input priority 0; policy drop", "udp dport 8472 accept; ct state established accept"), "limit the rule to the servers' addresses"},
+		{"routing rule", "ip rule add priority 7 to 172.16.2.0/24 prohibit", "If a VPN or another program needs it"},
+	})
+}
+
 func TestRemedyDoesNotBypassCalico(t *testing.T) {
 	l := newLab(t)
 	l.server.sh(t, "iptables-nft -N cali-tw-dns; iptables-nft -A cali-tw-dns -j DROP; iptables-nft -A FORWARD -p udp --dport 53 -j cali-tw-dns")

@@ -141,7 +141,9 @@ func (s *inspection) misrouted(to, from end, want link, paths []member.Path) {
 		if r != nil {
 			effect = fmt.Sprintf("diverts packets for %s to table %d", target, rule.Table)
 		}
-		s.report(certain, codeRoute, paths, fmt.Sprintf("Run %s rule delete priority %d.", ip, rule.Priority), "routing rule %d %s", rule.Priority, effect)
+		remedy := fmt.Sprintf("Find out what added the rule (see %[1]s rule show priority %[2]d). If a VPN or another program needs it, exclude the cluster's addresses "+
+			"in that program's configuration. If nothing does, run %[1]s rule delete priority %[2]d.", ip, rule.Priority)
+		s.report(certain, codeRoute, paths, remedy, "routing rule %d %s", rule.Priority, effect)
 		return
 	}
 	// A route that covers the whole pod subnet, such as the default route, only takes over when the

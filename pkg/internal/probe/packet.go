@@ -59,6 +59,8 @@ type Reply struct {
 type Sockets interface {
 	// Interface returns the pod's addresses and MTU. It fails once the pod's network is torn down.
 	Interface() (addresses []netip.Addr, mtu int, err error)
+	// Started returns when the pod's sandbox started, which can be long before the agent did.
+	Started() time.Time
 	// Probe sends the packets together, and returns one reply for each when all are answered or ctx
 	// ends. It reads the sockets once more before it returns, so a process that was not scheduled in
 	// time loses no reply.

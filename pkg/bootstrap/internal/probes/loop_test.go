@@ -239,6 +239,19 @@ func TestPathsThatNeverWorkedAreReportedAfterAGracePeriod(t *testing.T) {
 	})
 }
 
+func TestAgentRestartDoesNotRenewTheGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.servers[0].podAge, w.servers[1].podAge, w.link = time.Hour, time.Hour, isolate(1)
+		w.service = func(*server, probe.Packet) (probe.Outcome, time.Duration) { return probe.Reset, latency }
+		w.start()
+		w.pass(15 * time.Second)
+		if got := w.failures(); len(got) != 6 {
+			t.Errorf("want the pods and the Services, got %q", got)
+		}
+	})
+}
+
 func TestServiceFaults(t *testing.T) {
 	const dns, api = "s0>kube-system/kube-dns ", "s0>default/kubernetes "
 	for _, c := range []struct {

@@ -65,6 +65,7 @@ type Prober struct {
 	// verifying is set once upkeep has done its task, and is only waiting for the probes. Their failures
 	// are then reported.
 	verifying atomic.Bool
+	hasRun    bool // the pod has been running since the agent started; only the loop uses it
 
 	mu         sync.Mutex
 	active     bool // Run is running

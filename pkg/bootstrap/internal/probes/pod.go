@@ -70,6 +70,13 @@ func (p *Prober) refreshPod(ctx context.Context) (*pod, probe.PodState) {
 		pressure = p.deps.Pressure()
 	}
 	state.Observe(p.Now(), expected, own != nil, pressure)
+	if state.State == member.ProbesRunning && !p.hasRun {
+		// A restart of the agent must not renew the grace period, which would hide an existing fault.
+		if started := own.Started(); started.Before(state.Since) {
+			state.Since = started
+		}
+		p.hasRun = true
+	}
 	switch {
 	case state.State == member.ProbesNoPod && was.State != member.ProbesNoPod:
 		p.Log.Warn("probe pod is not running", "error", detail)

@@ -54,6 +54,7 @@ type server struct {
 	dual, old, down, unproxied bool
 	podError                   error
 	generation                 int
+	podAge                     time.Duration // when the agent opens the pod
 	lag                        time.Duration // until the agent is scheduled
 	stalled                    bool          // calls to and from it time out
 	pressure                   float64
@@ -265,7 +266,7 @@ func (s *server) Open(context.Context) (probe.Sockets, error) {
 		return nil, s.podError
 	}
 	s.generation++
-	k := &sockets{s: s, answered: map[uint64]bool{}, addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 64 + byte(s.n>>8), byte(s.n), byte(s.generation)})}}
+	k := &sockets{s: s, started: time.Now().Add(-s.podAge), answered: map[uint64]bool{}, addresses: []netip.Addr{netip.AddrFrom4([4]byte{10, 64 + byte(s.n>>8), byte(s.n), byte(s.generation)})}}
 	if s.dual {
 		k.addresses = append(k.addresses, netip.MustParseAddr(fmt.Sprintf("fd01:0:0:%x::%x", s.n, s.generation)))
 	}
@@ -292,11 +293,13 @@ func (s *server) killPod(err error) {
 type sockets struct {
 	s         *server
 	addresses []netip.Addr
+	started   time.Time
 	gone      bool
 	answered  map[uint64]bool
 }
 
-func (k *sockets) Close() error { return nil }
+func (k *sockets) Close() error       { return nil }
+func (k *sockets) Started() time.Time { return k.started }
 
 func (k *sockets) Interface() ([]netip.Addr, int, error) {
 	if read(k.s.w, &k.gone) {

@@ -153,3 +153,12 @@ func TestKubeletCountsPods(t *testing.T) {
 		}
 	}
 }
+
+func TestStartedIsTheStartOfTheSandbox(t *testing.T) {
+	s, started := sockets{bundle: t.TempDir()}, time.Unix(1e9, 0)
+	file := s.bundle + "/init.pid"
+	write(t, file, "1")
+	if err := os.Chtimes(file, started, started); err != nil || !s.Started().Equal(started) {
+		t.Errorf("got %v, %v", s.Started(), err)
+	}
+}

@@ -13,6 +13,9 @@ import (
 // it costs far less than running crictl, and works while containerd restarts.
 const bundles = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
 
+// pidFile is written into a bundle when the sandbox starts.
+const pidFile = "init.pid"
+
 // sandbox is a running pod sandbox.
 type sandbox struct {
 	bundle string // exists until the sandbox stops
@@ -31,7 +34,7 @@ func (p *Pod) findSandbox(pod string) (box sandbox, found bool) {
 		}
 		dir := filepath.Join(p.path(bundles), e.Name())
 		// containerd writes init.pid after the configuration, and after the CNI plugins have run.
-		started, err := os.Stat(filepath.Join(dir, "init.pid"))
+		started, err := os.Stat(filepath.Join(dir, pidFile))
 		if err != nil {
 			continue
 		}

@@ -8,8 +8,10 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -160,6 +162,14 @@ func (s *sockets) Interface() ([]netip.Addr, int, error) {
 		return nil, 0, fmt.Errorf("the probe pod's addresses changed to %v", addresses)
 	}
 	return addresses, mtu, err
+}
+
+// Started implements probe.Sockets.
+func (s *sockets) Started() time.Time {
+	if info, err := os.Stat(filepath.Join(s.bundle, pidFile)); err == nil {
+		return info.ModTime()
+	}
+	return time.Now()
 }
 
 // Close implements probe.Sockets. It ends all calls of Probe.

@@ -44,32 +44,32 @@ func (p dataPath) podTraffic() {
 // cover repeatedly selects the server that has failures with the most other servers, until no failure
 // is left. It returns the selected servers that explain more than one pair, and the number of all.
 func (p dataPath) cover(failing []result) (culprits map[string]bool, size int) {
-	peers := map[string]map[string]bool{}
-	link := func(a, b string) {
-		if peers[a] == nil {
-			peers[a] = map[string]bool{}
+	type vertex struct {
+		name     string
+		findings int
+		peers    map[*vertex]bool
+	}
+	var candidates []*vertex
+	byName := map[string]*vertex{}
+	for _, s := range p.involved(failing) {
+		if byName[s.Name] == nil {
+			byName[s.Name] = &vertex{s.Name, len(probesOf(s).Findings), map[*vertex]bool{}}
+			candidates = append(candidates, byName[s.Name])
 		}
-		peers[a][b] = true
 	}
 	for _, r := range failing {
-		link(r.from, r.To)
-		link(r.To, r.from)
+		from, to := byName[r.from], byName[r.To]
+		from.peers[to], to.peers[from] = true, true
 	}
-	culprits, candidates := map[string]bool{}, p.involved(failing)
-	for {
-		worst := slices.MaxFunc(candidates, func(a, b member.Status) int {
-			return cmp.Or(cmp.Compare(len(peers[a.Name]), len(peers[b.Name])), cmp.Compare(len(probesOf(a).Findings), len(probesOf(b).Findings)))
-		}).Name
-		if len(peers[worst]) == 0 {
-			return culprits, size
+	for culprits = map[string]bool{}; len(candidates) > 0; size++ {
+		worst := slices.MaxFunc(candidates, func(a, b *vertex) int { return cmp.Or(len(a.peers)-len(b.peers), a.findings-b.findings) })
+		culprits[worst.name] = len(worst.peers) > 1
+		for peer := range worst.peers {
+			delete(peer.peers, worst)
 		}
-		size++
-		culprits[worst] = len(peers[worst]) > 1
-		for peer := range peers[worst] {
-			delete(peers[peer], worst)
-		}
-		delete(peers, worst)
+		candidates = slices.DeleteFunc(candidates, func(v *vertex) bool { return v == worst || len(v.peers) == 0 })
 	}
+	return culprits, size
 }
 
 // involved returns the servers at either end of the results.

@@ -175,3 +175,27 @@ func TestRackIsFoundFromSampledProbes(t *testing.T) {
 		t.Errorf("got %+v, want the 64 servers of one subnet", causes)
 	}
 }
+
+// brokenEverywhere returns 1,000 servers, each of which has failing probes to 12 others.
+func brokenEverywhere() []member.Status {
+	servers := probedRack(1000)
+	for from := range servers {
+		for i := range 12 {
+			probePod(servers, from, (from+1+i*83)%1000, func(int, int) bool { return true }, member.Probe{})
+		}
+	}
+	return servers
+}
+
+func TestAllPathsFailAmong1000Servers(t *testing.T) {
+	if causes := Of(brokenEverywhere(), true); len(causes) != 1 || !strings.HasPrefix(causes[0].Text, "All servers: pod traffic") {
+		t.Errorf("got %.300v", causes)
+	}
+}
+
+func BenchmarkAllPathsFailAmong1000Servers(b *testing.B) {
+	servers := brokenEverywhere()
+	for b.Loop() {
+		Of(servers, true)
+	}
+}

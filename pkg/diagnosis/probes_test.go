@@ -110,6 +110,7 @@ func TestProbePatterns(t *testing.T) {
 		{"one pair", 5, probeAllPods(func(from, to int) bool { return from+to == 7 }, member.Probe{}), "[pod-traffic]", "n3, n4: pod traffic between n3 and n4 is"},
 		{"one pair, one direction", 5, probeAllPods(func(from, to int) bool { return from == 4 && to == 3 }, member.Probe{}), "[pod-traffic]", "n3, n4: pod traffic from n4 to n3 is"},
 		{"one pair, all traffic", 5, cutOff4, "[pod-traffic]", "cannot reach each other's agents either (TCP port 7001)"},
+		{"a stopped agent that gossip still lists", 5, then(cutOff4, func(s servers) { s[4] = member.Status{Member: s[4].Member} }), "[]", ""},
 		{"a joining server cannot be reached yet", 5, then(cutOff4, func(s servers) { s[4].Health.Probes = nil }), "[]", ""},
 		{"two servers", 2, probeAllPods(func(int, int) bool { return true }, member.Probe{}), "[pod-traffic]", "n0, n1: pod traffic between n0 and n1"},
 		{"two racks", 5, probeAllPods(func(from, to int) bool { return from < 3 != (to < 3) }, member.Probe{}), "[pod-traffic]", "n3, n4 (all servers in 10.0.0.4/31): pod traffic to and from"},

@@ -104,6 +104,17 @@ func TestPartialFaults(t *testing.T) {
 		w.pass(3 * time.Second)
 		w.quiet(time.Minute)
 	})
+	settled(t, "one pair, by a REJECT rule", 4, func(t *testing.T, w *world) {
+		w.change(func() { w.cut, w.rejects = [2]int{1, 3}, true })
+		w.pass(16 * time.Second)
+		for range 60 {
+			w.expect("s1>s3 rejected", "s3>s1 rejected")
+			w.pass(time.Second)
+		}
+		w.change(func() { w.cut = [2]int{} })
+		w.pass(3 * time.Second)
+		w.quiet(time.Minute)
+	})
 	settled(t, "half of the packets", 3, func(t *testing.T, w *world) {
 		w.change(func() {
 			w.link = drop(func(from, to *server, _ probe.Packet) bool { return from.n == 0 && to.n == 1 && from.rand.IntN(2) == 0 })
@@ -137,6 +148,13 @@ func TestHealthyClustersStayQuiet(t *testing.T) {
 			w.servers[1].down = true
 			w.servers[1].killPod(probe.ErrNodeFull)
 			time.AfterFunc(8*time.Second, func() { // gossip notices
+				w.change(func() { w.peers = slices.Delete(slices.Clone(w.peers), 1, 2) })
+			})
+		},
+		"an agent stops": func(w *world) {
+			w.servers[1].stopped = true
+			w.servers[1].killPod(probe.ErrNodeFull)
+			time.AfterFunc(9*time.Second, func() { // gossip notices
 				w.change(func() { w.peers = slices.Delete(slices.Clone(w.peers), 1, 2) })
 			})
 		},

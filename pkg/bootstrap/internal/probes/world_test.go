@@ -40,6 +40,8 @@ type world struct {
 	link func(from, to *server, p probe.Packet) probe.Outcome
 	// cut is the pair of servers between which nothing passes, if they differ.
 	cut [2]int
+	// rejects is set if a REJECT rule makes the cut, so that connections are refused.
+	rejects bool
 	// service returns the reply of a Service, and its delay.
 	service func(from *server, p probe.Packet) (probe.Outcome, time.Duration)
 }
@@ -52,6 +54,7 @@ type server struct {
 	rand *rand.Rand
 
 	dual, old, down, unproxied bool
+	stopped                    bool // nothing listens on the agent's port
 	podError                   error
 	generation                 int
 	podAge                     time.Duration // when the agent opens the pod
@@ -229,7 +232,11 @@ func (c calls) Probe(ctx context.Context, p agent.Peer, r agent.ProbeRequest) (r
 	if to.down || to.stalled || c.from.stalled || w.isCut(c.from, to) {
 		delay = time.Hour
 	}
+	refused := w.refuses(c.from, to)
 	w.mu.Unlock()
+	if refused {
+		return reply, errors.Join(errors.New("connection refused"), session.Sleep(ctx, 2*latency))
+	}
 	if err := session.Sleep(ctx, delay); err != nil {
 		return reply, err
 	}
@@ -247,10 +254,14 @@ func (w *world) isCut(a, b *server) bool {
 	return w.cut == [2]int{a.n, b.n} || w.cut == [2]int{b.n, a.n}
 }
 
+func (w *world) refuses(from, to *server) bool { return to.stopped || w.rejects && w.isCut(from, to) }
+
 func (s *server) syn(ctx context.Context, to netip.AddrPort) (reply probe.Reply) {
 	at, delay := to.Addr().As4(), time.Hour
 	s.w.change(func() {
-		if to := s.w.servers[int(at[2])<<8|int(at[3])]; !to.down && !s.w.isCut(s, to) {
+		if to := s.w.servers[int(at[2])<<8|int(at[3])]; s.w.refuses(s, to) {
+			reply.Outcome, delay = probe.Reset, 2*latency
+		} else if !to.down && !s.w.isCut(s, to) {
 			reply.Outcome, delay = probe.Answered, 2*latency
 		}
 	})

@@ -43,8 +43,8 @@ Examples:
   bootstrap doctor --cluster -o json | jq '.servers[] | select(.failed > 0)'
 
 Exit codes: 0 no check failed, 1 a check failed, 64 usage error, 77 not root, 78 invalid cluster
-file. With --cluster: 0 all probed paths work, 1 a probe failed, a server did not respond, a
-problem was found or no path could be probed, 69 the agent is not responding or is too old.
+file. With --cluster: 0 all probed paths work, 1 a probe failed or had no verdict, a server did not
+respond, a problem was found or no path could be probed, 69 the agent is not responding or is too old.
 `
 
 // checkList is what doctor -o json prints.

@@ -6,6 +6,7 @@ package matrix
 
 import (
 	"cmp"
+	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
@@ -30,6 +31,10 @@ type Row struct {
 	// Passed and Failed count paths.
 	Passed int `json:"passed"`
 	Failed int `json:"failed"`
+	// Undecided counts the paths that may be failing, because they lost packets or time ran out.
+	Undecided int `json:"undecided,omitempty"`
+	// Skipped counts the paths without a result, including the undecided ones, by reason.
+	Skipped map[string]int `json:"skipped,omitempty"`
 	// Failures has the details of failed paths. In a large cluster it is a sample.
 	Failures []member.Probe `json:"failures,omitempty"`
 }
@@ -86,6 +91,8 @@ func RowOf(s member.Status, columns []string) (Row, *member.Probes) {
 				row.Failed++
 			} else if symbol == OK {
 				row.Passed++
+			} else {
+				row.skip(p)
 			}
 			if i, known := index[p.To]; known && p.Path == member.PathPod {
 				pods[i] = worse(pods[i], symbol)
@@ -101,6 +108,23 @@ func RowOf(s member.Status, columns []string) (Row, *member.Probes) {
 	}
 	row.Pods, row.Others = string(pods), string(others)
 	return row, probes
+}
+
+// maxReasons bounds Row.Skipped, whose keys come from other servers.
+const maxReasons = 8
+
+func (r *Row) skip(p member.Probe) {
+	if p.Undecided {
+		r.Undecided++
+	}
+	reason, _, _ := strings.Cut(p.Detail, ": ") // the rest is an error, which differs for each target
+	if reason = fmt.Sprintf("%.100s", reason); reason == "" || r.Skipped[reason] == 0 && len(r.Skipped) >= maxReasons {
+		reason = "another reason"
+	}
+	if r.Skipped == nil {
+		r.Skipped = map[string]int{}
+	}
+	r.Skipped[reason]++
 }
 
 // stateOf returns the symbol for the paths for which a server has no result, and the reason.
@@ -156,11 +180,11 @@ func (m Matrix) Counts() (passed, failed int) {
 	return passed, failed
 }
 
-// Healthy reports whether some path was probed, none failed, and every server responded and has the
-// probe pod that it should have.
+// Healthy reports whether some path was probed, none failed or is undecided, and every server responded
+// and has the probe pod that it should have.
 func (m Matrix) Healthy() bool {
 	passed, failed := m.Counts()
-	return passed > 0 && failed == 0 && !slices.ContainsFunc(m, Row.broken)
+	return passed > 0 && failed == 0 && !slices.ContainsFunc(m, func(r Row) bool { return r.broken() || r.Undecided > 0 })
 }
 
 func (r Row) broken() bool { return strings.ContainsAny(r.Others, string([]byte{silent, noPod})) }
@@ -177,7 +201,7 @@ func (m Matrix) Focus() (shown Matrix, involved int) {
 			score[i] += len(m)
 		}
 		for j, symbol := range []byte(r.Pods + r.Others) {
-			if Fails(symbol) {
+			if Fails(symbol) || symbol == undecided {
 				if score[i]++; j < len(m) {
 					score[j]++
 				}

@@ -45,7 +45,7 @@ func TestEveryKindOfCell(t *testing.T) {
 	probes := all[0].Health.Probes
 	for i, p := range []member.Probe{
 		{Failure: member.ReplyLost}, {Failure: member.NoReply}, {Failure: member.Rejected}, {Failure: member.NoReply, Only: member.OnlyLarge},
-		{Failure: member.NoReply, Only: member.OnlyTCP}, {Failure: member.NoReply, Only: member.OnlyUDP}, {Failure: member.NoReply, Only: member.OnlySome}, {Skipped: true},
+		{Failure: member.NoReply, Only: member.OnlyTCP}, {Failure: member.NoReply, Only: member.OnlyUDP}, {Failure: member.NoReply, Only: member.OnlySome}, {Skipped: true, Detail: "its probe pod is not running"},
 	} {
 		p.Path, p.To = member.PathPod, probes.Results[i+3].To
 		probes.Results[i+3] = p
@@ -53,7 +53,8 @@ func TestEveryKindOfCell(t *testing.T) {
 	probes.Results = append(probes.Results,
 		member.Probe{Path: member.PathPod, To: "w2"}, // the other address family works
 		member.Probe{Path: member.PathKubelet, To: "w2", Failure: member.BadAnswer, Detail: "401 Unauthorized"}, member.Probe{Path: member.PathKubelet, To: "w3"},
-		member.Probe{Path: member.PathLoadBalancer, To: "shop/web"}, member.Probe{Path: member.PathLoadBalancer, To: "shop/db", Skipped: true})
+		member.Probe{Path: member.PathLoadBalancer, To: "shop/web"}, member.Probe{Path: member.PathLoadBalancer, To: "shop/db", Skipped: true, Detail: "the Service has loadBalancerSourceRanges"},
+		member.Probe{Path: member.PathPod, To: "w11", Skipped: true, Undecided: true, Detail: "there was no verdict in time"}, member.Probe{Path: member.PathPod, To: "w11"})
 	all[8].Health.Probes = &member.Probes{State: member.ProbesStarting}
 	all[9].Health.Probes = &member.Probes{State: member.ProbesNoPod, Detail: "no IP addresses available"}
 	all[10].Health = nil
@@ -71,7 +72,11 @@ func TestHealthy(t *testing.T) {
 		"older agent":    {func(s *member.Status) { s.Health = nil }, true},
 		"no response":    {func(s *member.Status) { *s = member.Status{Member: s.Member} }, false},
 		"no probe pod":   {func(s *member.Status) { s.Health.Probes = &member.Probes{State: member.ProbesNoPod} }, false},
-		"DNS fails":      {func(s *member.Status) { s.Health.Probes.Results[0].Failure = member.NoReply }, false},
+		"a skipped path": {func(s *member.Status) { s.Health.Probes.Results[2].Skipped = true }, true},
+		"no verdict": {func(s *member.Status) {
+			s.Health.Probes.Results[2].Skipped, s.Health.Probes.Results[2].Undecided = true, true
+		}, false},
+		"DNS fails": {func(s *member.Status) { s.Health.Probes.Results[0].Failure = member.NoReply }, false},
 	} {
 		all := []member.Status{swept(0, 2, never), swept(1, 2, never)}
 		if c.change(&all[1]); Of(all).Healthy() != c.want {
@@ -80,6 +85,14 @@ func TestHealthy(t *testing.T) {
 	}
 	if Of(nil).Healthy() {
 		t.Error("a matrix without results is healthy")
+	}
+}
+
+func TestSummaryAdmitsPathsWithoutAVerdict(t *testing.T) {
+	all := []member.Status{swept(0, 2, never), swept(1, 2, never)}
+	all[0].Health.Probes.Results[2] = member.Probe{Path: member.PathPod, To: "w2", Skipped: true, Undecided: true}
+	if got := Of(all).Summary(); !strings.HasPrefix(got, "1 of 6 probed paths had no verdict") {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -16,6 +16,7 @@ const (
 	notProbed = ' '
 	self      = '='
 	skipped   = '-'
+	undecided = '!'
 	silent    = '?'
 	tooOld    = 'o'
 	noPod     = 'P'
@@ -38,6 +39,7 @@ var keys = []Key{
 	{'T', "only TCP fails"},
 	{'U', "only UDP fails"},
 	{'~', "fails intermittently"},
+	{undecided, "no verdict"},
 	{noPod, "no probe pod"},
 	{skipped, "skipped"},
 	{silent, "server did not respond"},
@@ -57,6 +59,8 @@ func symbolOf(p member.Probe) byte {
 	switch {
 	case p.Failure != "":
 		return cmp.Or(byPart[p.Only], byFailure[p.Failure], 'X')
+	case p.Undecided:
+		return undecided
 	case p.Skipped:
 		return skipped
 	}
@@ -65,7 +69,7 @@ func symbolOf(p member.Probe) byte {
 
 // worse merges two results for one cell, such as those for IPv4 and IPv6.
 func worse(old, next byte) byte {
-	if Fails(old) || next == skipped && old != notProbed {
+	if Fails(old) || old == undecided && !Fails(next) || next == skipped && old != notProbed {
 		return old
 	}
 	return next

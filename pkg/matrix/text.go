@@ -1,22 +1,62 @@
 package matrix
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// Summary counts the paths in a sentence.
+// Summary counts the paths.
 func (m Matrix) Summary() string {
-	switch passed, failed := m.Counts(); {
-	case failed > 0:
-		return fmt.Sprintf("%d of %d probed paths failed.", failed, passed+failed)
-	case passed > 0:
-		return fmt.Sprintf("All %d probed paths work.", passed)
+	passed, failed := m.Counts()
+	var open, without int
+	for _, r := range m {
+		open += r.Undecided
+		for _, n := range r.Skipped {
+			without += n
+		}
 	}
-	return "No path was probed."
+	text, probed := "No path was probed.", passed+failed+open
+	switch {
+	case failed > 0 && open > 0:
+		text = fmt.Sprintf("%d of %d probed paths failed, and %d had no verdict.", failed, probed, open)
+	case failed > 0:
+		text = fmt.Sprintf("%d of %d probed paths failed.", failed, probed)
+	case open > 0:
+		text = fmt.Sprintf("%d of %d probed paths had no verdict, and may be failing. Run bootstrap doctor --cluster again.", open, probed)
+	case passed > 0:
+		text = fmt.Sprintf("All %d probed paths work.", passed)
+	}
+	if without > open {
+		text += " " + pathCount(without-open) + " skipped."
+	}
+	return text
+}
+
+func pathCount(n int) string {
+	if n == 1 {
+		return "1 path was"
+	}
+	return fmt.Sprintf("%d paths were", n)
+}
+
+// skipReasons returns the most frequent reasons why paths have no result.
+func (m Matrix) skipReasons() (lines []string) {
+	counts := map[string]int{}
+	for _, r := range m {
+		for reason, n := range r.Skipped {
+			counts[reason] += n
+		}
+	}
+	reasons := slices.SortedFunc(maps.Keys(counts), func(a, b string) int { return cmp.Or(counts[b]-counts[a], cmp.Compare(a, b)) })
+	for _, reason := range reasons[:min(len(reasons), maxReasons)] {
+		lines = append(lines, pathCount(counts[reason])+" left without a result: "+reason)
+	}
+	return lines
 }
 
 // Omitted says which servers Focus leaves out, or returns "".
@@ -33,8 +73,8 @@ func (m Matrix) Omitted() string {
 	return fmt.Sprintf("%d of %d servers are involved in failures; %d of them are shown.", involved, len(m), len(shown))
 }
 
-// Details returns what the symbols do not show: why servers could not probe, and the targets of the
-// failures in Row.Others. The lines contain text from other servers.
+// Details returns what the symbols do not show: why servers could not probe, the targets of the
+// failures in Row.Others, and why paths were skipped. The lines contain text from other servers.
 func (m Matrix) Details() (lines []string) {
 	const maxLines, maxNames = 10, 5
 	var texts []string
@@ -70,7 +110,7 @@ func (m Matrix) Details() (lines []string) {
 	if len(texts) > maxLines {
 		lines = append(lines, fmt.Sprintf("%d more; see bootstrap doctor --cluster -o json", len(texts)-maxLines))
 	}
-	return lines
+	return append(lines, m.skipReasons()...)
 }
 
 // Lines returns the result of Focus as a table with a legend, followed by the details and the summary.

@@ -62,9 +62,11 @@ type Probe struct {
 	// Detail is an error or response code, or the reason why the path was skipped.
 	Detail string `json:"detail,omitempty"`
 	// Skipped is set if there is no result, for example because the target has no probe pod.
-	Skipped bool      `json:"skipped,omitempty"`
-	Micros  int64     `json:"micros,omitempty"` // the round-trip time in microseconds
-	Since   time.Time `json:"since,omitzero"`   // when the first probe failed
+	Skipped bool `json:"skipped,omitempty"`
+	// Undecided is set with Skipped if the path may be failing: it lost packets, or time ran out.
+	Undecided bool      `json:"undecided,omitempty"`
+	Micros    int64     `json:"micros,omitempty"` // the round-trip time in microseconds
+	Since     time.Time `json:"since,omitzero"`   // when the first probe failed
 }
 
 // Failure is how a probe failed.

@@ -67,7 +67,7 @@ func (c *formation) awaitProbes() {
 	c.t.Helper()
 	c.eventually(3*time.Minute, "all probes to pass", func() error {
 		out, err := c.servers[0].Exec(c.ctx, "bootstrap", "doctor", "--cluster")
-		if err == nil && strings.Contains(out, "skipped") {
+		if err == nil && strings.Contains(out, "- skipped") {
 			return errors.New(out)
 		}
 		return err

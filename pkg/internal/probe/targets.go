@@ -46,7 +46,14 @@ func (t Target) Works(replies []Reply) member.Probe {
 	return result
 }
 
-// Skipped returns the result for a path that has no verdict.
+// Undecided returns the result for a path that has lost packets, and has no verdict.
+func (t Target) Undecided(reason string) member.Probe {
+	result := t.Skipped(reason)
+	result.Undecided = true
+	return result
+}
+
+// Skipped returns the result for a path that cannot be probed.
 func (t Target) Skipped(reason string) member.Probe {
 	result := t.result()
 	result.Skipped, result.Detail = true, reason

@@ -41,7 +41,7 @@ type Track struct {
 
 // NewTrack starts to follow a path whose first packet was lost at since.
 func NewTrack(t Target, since time.Time) *Track {
-	return &Track{Target: t, since: since, result: t.Skipped("a packet was lost, and the path is being probed again")}
+	return &Track{Target: t, since: since, result: t.Undecided("a packet was lost, and the path is being probed again")}
 }
 
 // Result returns the verdict so far. It is Skipped until the path has recovered or a failure is confirmed.

@@ -159,7 +159,9 @@ func (s *source[T]) probe(ctx context.Context, target T) member.Probe {
 	began := time.Now()
 	result := s.path.probe(ctx, target)
 	if ctx.Err() != nil {
-		return skipped(result, "the probe did not finish in time")
+		result = skipped(result, "the probe did not finish in time")
+		result.Undecided = true
+		return result
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

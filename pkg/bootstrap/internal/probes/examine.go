@@ -104,6 +104,8 @@ func (p *Prober) first(ctx context.Context, own *pod, s subject, why purpose) (s
 const (
 	outOfTime = "there was no verdict in time"
 	podGone   = "this server's probe pod has stopped"
+	crowded   = "other servers already report that it is unreachable"
+	tooMany   = "too many other paths from this server are losing packets"
 )
 
 // skipped returns results without a verdict. name is used for a peer that has not been asked.
@@ -112,7 +114,10 @@ func (s subject) skipped(name, reason string) (results []member.Probe) {
 		results = append(results, t.Skipped(reason))
 	}
 	if len(results) == 0 {
-		return []member.Probe{peerPod{name: name, skip: reason}.skipped()}
+		results = []member.Probe{peerPod{name: name, skip: reason}.skipped()}
+	}
+	for i := range results {
+		results[i].Undecided = slices.Contains([]string{outOfTime, podGone, crowded, tooMany}, reason)
 	}
 	return results
 }
@@ -145,7 +150,7 @@ func (p *Prober) examine(ctx context.Context, own *pod, s subject, since time.Ti
 			}
 			result := t.Result()
 			if t.Losing() && why != confirming && result.Failure == "" && p.inGrace(s.peer, t.Target, why != verifying) {
-				tracks[i], result = probe.NewTrack(t.Target, p.Now()), t.Skipped("the path is new, and has not worked yet")
+				tracks[i], result = probe.NewTrack(t.Target, p.Now()), t.Undecided("the path is new, and has not worked yet")
 			} else {
 				losing = losing || t.Losing() || result.Failure != ""
 				decided = decided && !result.Skipped

@@ -106,7 +106,7 @@ func (e *exchange) toPod(ctx context.Context, tracks []*probe.Track, a *probe.At
 		return "its probe pod has changed"
 	}
 	if reply.Crowded {
-		return "other servers already report that it is unreachable"
+		return crowded
 	}
 	a.Asked, a.Arrived = true, reply.Arrived
 	return ""

@@ -36,7 +36,9 @@ func TestSweepOf1000Servers(t *testing.T) {
 				case failed(r):
 					failing++
 				case r.Skipped:
-					skipped++
+					if skipped++; r.Undecided != (r.Detail == outOfTime) {
+					t.Errorf("got %+v", r)
+				}
 				default:
 					working++
 				}

@@ -53,7 +53,7 @@ func (p *Prober) watch(ctx context.Context, own *pod, s subject, since time.Time
 		case p.tracked <- struct{}{}:
 			defer func() { <-p.tracked }()
 		default:
-			return s.skipped("", "too many other paths from this server are losing packets")
+			return s.skipped("", tooMany)
 		}
 	}
 	return p.examine(ctx, own, s, since, watching, func(results []member.Probe, losing bool) { p.publish(v, results, losing) })

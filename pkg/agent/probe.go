@@ -31,6 +31,8 @@ type ProbeReply struct {
 	MTU int `json:"mtu,omitempty"`
 	// Arrived are the Echoes that the pod has answered.
 	Arrived []uint64 `json:"arrived,omitempty"`
+	// Backlog is set if the Echoes may still be waiting for a NetworkPolicy enforcer that is only slow.
+	Backlog bool `json:"backlog,omitempty"`
 	// Crowded is set if enough other servers already report a failing path to this server.
 	Crowded bool `json:"crowded,omitempty"`
 	// Faulty is set if the server's pod cannot reach a server other than the caller.

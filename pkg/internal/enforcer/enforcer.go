@@ -9,12 +9,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
+
+	"github.com/mustermetal/muster/pkg/internal/probe"
 )
 
 const (
@@ -22,6 +23,8 @@ const (
 	Table = "kube-network-policies"
 	// Queue is the netfilter queue on which it receives packets. Other programs default to 0.
 	Queue = 98
+
+	queuesFile = "/proc/thread-self/net/netfilter/nfnetlink_queue"
 )
 
 // State is what the kernel has of the enforcer.
@@ -32,14 +35,12 @@ type State struct {
 
 // Read returns the state in the calling thread's network namespace.
 func Read(ctx context.Context) (State, error) {
-	queues, err := os.ReadFile("/proc/thread-self/net/netfilter/nfnetlink_queue")
+	queues, err := os.ReadFile(queuesFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the module is loaded on first use
 		return State{}, fmt.Errorf("listing the netfilter queues: %w", err)
 	}
 	var s State
-	for line := range strings.Lines(string(queues)) {
-		s.Listening = s.Listening || strings.HasPrefix(strings.TrimSpace(line), strconv.Itoa(Queue)+" ")
-	}
+	_, s.Listening = parseQueue(string(queues))
 	if s.Rules, err = hasRules(); err != nil || s.Rules || !s.Listening {
 		return s, err
 	}
@@ -50,6 +51,25 @@ func Read(ctx context.Context) (State, error) {
 	}
 	s.Rules, err = hasRules()
 	return s, err
+}
+
+// Backlog reads the enforcer's queue. It is empty if there is no enforcer.
+func Backlog() probe.Queue {
+	queues, _ := os.ReadFile(queuesFile)
+	q, _ := parseQueue(string(queues))
+	return q
+}
+
+// parseQueue reads the columns queue number, port ID, packets waiting, copy mode, copy range, two drop
+// counters and last packet ID.
+func parseQueue(queues string) (q probe.Queue, found bool) {
+	for line := range strings.Lines(queues) {
+		var number, unused int64
+		if _, err := fmt.Sscan(line, &number, &unused, &q.Waiting, &unused, &unused, &unused, &unused, &q.Entered); err == nil && number == Queue {
+			return q, true
+		}
+	}
+	return probe.Queue{}, false
 }
 
 // hasRules does not settle for the table, which is listed even during a transaction that the kernel rejects.

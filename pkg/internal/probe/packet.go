@@ -86,6 +86,8 @@ type Traffic struct {
 	Peers []Peer       // the other ends of failing pod and kubelet probes, in either direction
 	// Services are the addresses of failing DNS, cluster IP and LoadBalancer probes.
 	Services []netip.AddrPort
+	// QueueStalled is set if packets are waiting for the NetworkPolicy enforcer, and none is leaving.
+	QueueStalled bool
 }
 
 // Peer is another server.

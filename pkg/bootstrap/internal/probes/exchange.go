@@ -58,27 +58,45 @@ func (e *exchange) toService(ctx context.Context, t *probe.Track, packets []prob
 		}
 		return slices.Repeat([]probe.Reply{{Outcome: probe.Unreachable, Detail: noRules}}, len(packets)), ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, t.Wait(e.deps.Pressure()))
-	defer cancel()
-	return e.own.Probe(ctx, packets), ""
+	done, stop := e.send(ctx, packets, &replies)
+	if !await(done, t.Wait(e.deps.Pressure())) {
+		if waited, _ := e.awaitQueue(ctx, done, queueTimeout); waited {
+			await(done, replyTime)
+		}
+	}
+	stop()
+	return replies, ""
+}
+
+// send listens until all packets are answered, or stop is called. replies is set when done is closed,
+// which stop waits for.
+func (e *exchange) send(ctx context.Context, packets []probe.Packet, replies *[]probe.Reply) (done chan struct{}, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	done = make(chan struct{})
+	go func() {
+		defer close(done)
+		*replies = e.own.Probe(ctx, packets)
+	}()
+	return done, func() { cancel(); <-done }
 }
 
 // toPod keeps listening while it asks the peer which echoes have arrived. The peer answers all waiting
 // echoes before it responds, so an echo that is still missing afterwards is lost, however slow either
-// agent is.
+// agent is. The same holds for the NetworkPolicy enforcers on both servers.
 func (e *exchange) toPod(ctx context.Context, tracks []*probe.Track, a *probe.Attempt) (skip string) {
 	request := agent.ProbeRequest{Echoes: setIDs(a.Packets), Once: e.why == sweeping}
 	if e.complain {
 		request.Failing = member.PathPod
 	}
-	listening, stop := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		a.Replies = e.own.Probe(listening, a.Packets)
-	}()
-	defer func() { stop(); <-done }()
-	if await(done, flightTime) && probe.AllAnswered(a.Replies) {
+	done, stop := e.send(ctx, a.Packets, &a.Replies)
+	defer stop()
+	answered := await(done, flightTime)
+	if !answered {
+		if waited, _ := e.awaitQueue(ctx, done, queueTimeout); waited {
+			answered = await(done, flightTime)
+		}
+	}
+	if answered && probe.AllAnswered(a.Replies) {
 		return ""
 	}
 
@@ -89,11 +107,14 @@ func (e *exchange) toPod(ctx context.Context, tracks []*probe.Track, a *probe.At
 		defer cancel()
 	}
 	k, reply := e.ask(calling, e.own, e.peer, request, e.why == confirming)
+	for start := asked; k.skip == "" && reply.Backlog && e.Now().Sub(start) < queueTimeout && !await(done, time.Second); {
+		asked = e.Now()
+		k, reply = e.ask(ctx, e.own, e.peer, request, e.why == confirming)
+	}
 	if !k.silent {
 		await(done, probe.Patient(flightTime, e.deps.Pressure())+min(e.Now().Sub(asked), time.Second))
 	}
 	stop()
-	<-done
 	// A link that drops large packets also stalls the call.
 	if e.unheard = k.silent && probe.Responsive(a.Packets, a.Replies); e.unheard || ctx.Err() != nil {
 		return ""

@@ -134,6 +134,27 @@ func TestPartialFaults(t *testing.T) {
 	})
 }
 
+func TestEnforcerQueue(t *testing.T) {
+	for offset := range 5 {
+		settled(t, fmt.Sprint("stopped/", offset), 3, func(t *testing.T, w *world) {
+			w.pass(time.Duration(offset) * 1001 * time.Millisecond)
+			w.change(func() { w.servers[2].enforcerLag = time.Hour })
+			w.pass(17 * time.Second)
+			w.expect(append(w.around(2, "request-lost", "request-lost"), "s2>default/kubernetes no-reply", "s2>kube-system/kube-dns no-reply")...)
+			for _, s := range w.servers {
+				if seen := read(w, &s.inspected); seen[len(seen)-1].QueueStalled != (s.n == 2) {
+					t.Errorf("%s inspected %+v", s.name, seen)
+				}
+			}
+		})
+	}
+	settled(t, "a busy queue does not hide a fault", 3, func(t *testing.T, w *world) {
+		w.change(func() { w.servers[2].enforcerLag, w.link = 500*time.Millisecond, isolate(2) })
+		w.pass(15 * time.Second)
+		w.expect(w.around(2, "request-lost", "request-lost")...)
+	})
+}
+
 func TestHealthyClustersStayQuiet(t *testing.T) {
 	for name, change := range map[string]func(*world){
 		"2 % loss": func(w *world) {
@@ -175,6 +196,8 @@ func TestHealthyClustersStayQuiet(t *testing.T) {
 				return probe.Answered
 			}
 		},
+		"a slow enforcer":    func(w *world) { w.servers[1].enforcerLag = 4 * time.Second },
+		"a starved enforcer": func(w *world) { w.servers[1].enforcerLag, w.servers[1].pressure = 20*time.Second, 99 },
 		"a busy DNS server": func(w *world) {
 			w.service = func(_ *server, p probe.Packet) (probe.Outcome, time.Duration) {
 				if p.Kind == probe.DNS {

@@ -20,6 +20,8 @@ type Host struct {
 	Inspect func(context.Context, probe.Traffic) []member.Finding
 	// Pressure returns the percentage of recent time in which tasks waited for a CPU.
 	Pressure func() float64
+	// Queue reads the queue of the NetworkPolicy enforcer.
+	Queue func() probe.Queue
 	// Unproxied reports whether kube-proxy is known to have no rules for the family of a cluster IP.
 	Unproxied func(netip.Addr) bool
 	// SYN starts a TCP handshake from the server's own network namespace, and waits until ctx ends.
@@ -79,6 +81,7 @@ type Prober struct {
 	visits     map[string]*visit    // by instance, or by path for a Service
 	complaints map[string]complaint // by instance and path
 	findings   []member.Finding
+	queue      probe.QueueWatch
 	names      map[string]string // by instance, from the member list
 	namesRead  time.Time
 }
@@ -102,6 +105,9 @@ type complaint struct {
 func New(s *session.Session, d Deps) *Prober {
 	if d.Pressure == nil {
 		d.Pressure = func() float64 { return 0 }
+	}
+	if d.Queue == nil {
+		d.Queue = func() probe.Queue { return probe.Queue{} }
 	}
 	if d.Unproxied == nil {
 		d.Unproxied = func(netip.Addr) bool { return false }

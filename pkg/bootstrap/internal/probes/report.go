@@ -86,6 +86,7 @@ func (p *Prober) runInspector(ctx context.Context) {
 func (p *Prober) inspect(ctx context.Context, t probe.Traffic) []member.Finding {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	_, t.QueueStalled = p.readQueue()
 	return p.deps.Inspect(ctx, t)
 }
 

@@ -36,6 +36,9 @@ func (p *Prober) Probe(ctx context.Context, from agent.Caller, r agent.ProbeRequ
 		reply.State = member.ProbesStarting // the loop notices only in its next round
 	}
 	if own != nil {
+		if len(r.Echoes) > 0 {
+			_, reply.Backlog = p.awaitQueue(ctx, nil, flightTime)
+		}
 		reply.Arrived = own.Arrived(r.Echoes)
 		if !p.alive(own) {
 			own = nil

@@ -37,8 +37,8 @@ func TestSweepOf1000Servers(t *testing.T) {
 					failing++
 				case r.Skipped:
 					if skipped++; r.Undecided != (r.Detail == outOfTime) {
-					t.Errorf("got %+v", r)
-				}
+						t.Errorf("got %+v", r)
+					}
 				default:
 					working++
 				}

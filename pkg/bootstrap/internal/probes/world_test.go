@@ -61,7 +61,9 @@ type server struct {
 	lag                        time.Duration // until the agent is scheduled
 	stalled                    bool          // calls to and from it time out
 	pressure                   float64
-	claims                     []netip.Addr // replaces the pod addresses in its replies
+	enforcerLag                time.Duration // for which each new flow waits in the queue
+	released                   []time.Time   // when each packet leaves the queue
+	claims                     []netip.Addr  // replaces the pod addresses in its replies
 	sourced                    []member.Probe
 
 	sockets                       *sockets
@@ -100,7 +102,7 @@ func (w *world) start(running ...int) (stop func()) {
 		ss.Board.Enter(member.Ready)
 		s.Prober = New(ss, Deps{
 			Host: Host{
-				Pod: s, Inspect: s.findCauses, SYN: s.syn,
+				Pod: s, Inspect: s.findCauses, SYN: s.syn, Queue: s.readBacklog,
 				Pressure:  func() float64 { return read(w, &s.pressure) },
 				Unproxied: func(netip.Addr) bool { return read(w, &s.unproxied) },
 			},
@@ -345,7 +347,32 @@ func (k *sockets) Probe(ctx context.Context, packets []probe.Packet) []probe.Rep
 	return replies
 }
 
+func (s *server) readBacklog() probe.Queue {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	left, _ := slices.BinarySearchFunc(s.released, time.Now().Add(1), time.Time.Compare)
+	return probe.Queue{Waiting: uint32(len(s.released) - left), Entered: uint32(len(s.released))}
+}
+
+// enqueue passes a packet through the enforcer's queue, and returns the delay.
+func (s *server) enqueue() time.Duration {
+	if s == nil || s.enforcerLag == 0 {
+		return 0
+	}
+	s.released = append(s.released, time.Now().Add(s.enforcerLag))
+	return s.enforcerLag
+}
+
 func (k *sockets) send(p probe.Packet) (probe.Outcome, time.Duration) {
+	delay := k.s.enqueue() + k.s.w.pods[p.To.Addr()].enqueue()
+	if delay >= time.Hour {
+		return probe.Silence, 0
+	}
+	outcome, took := k.deliver(p)
+	return outcome, took + delay
+}
+
+func (k *sockets) deliver(p probe.Packet) (probe.Outcome, time.Duration) {
 	w, from, at := k.s.w, k.s, p.To.Addr()
 	contains := func(p netip.Prefix) bool { return p.Contains(at) }
 	switch isService := slices.ContainsFunc(w.spec.Kubernetes.ServiceSubnets, contains); {

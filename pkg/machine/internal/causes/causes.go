@@ -29,6 +29,7 @@ const (
 	codeServiceRules member.Code = "service-rules"
 	codeNeighbours   member.Code = "neighbour-table"
 	codeAddresses    member.Code = "pod-addresses"
+	codePolicyQueue  member.Code = "policy-queue"
 	codeOffload      member.Code = "checksum-offload"
 	codeMTU          member.Code = "mtu"
 	codeForwarding   member.Code = "forwarding"

@@ -380,3 +380,11 @@ func TestResources(t *testing.T) {
 		}
 	}
 }
+
+func TestStalledPolicyQueue(t *testing.T) {
+	s := &inspection{Inspector: New(testSpec(), "w1"), traffic: probe.Traffic{QueueStalled: true}}
+	s.root = t.TempDir()
+	if s.kernelTables(); len(s.findings) != 1 || s.findings[0].Code != codePolicyQueue || !strings.Contains(s.findings[0].Remedy, "crictl stop") {
+		t.Errorf("got %+v", s.findings)
+	}
+}

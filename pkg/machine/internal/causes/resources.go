@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/mustermetal/muster/pkg/internal/enforcer"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 )
@@ -53,6 +54,10 @@ func column(text, name string) (sum uint64) {
 }
 
 func (s *inspection) kernelTables() {
+	if s.traffic.QueueStalled {
+		s.report(broken, codePolicyQueue, podPaths, "Restart the enforcer on this server: crictl stop $(crictl ps -q --name kube-network-policies).",
+			"kube-network-policies has stopped reading netfilter queue %d, in which new connections are waiting", enforcer.Queue)
+	}
 	count, limit := s.sysctl("net/netfilter/nf_conntrack_count"), s.sysctl("net/netfilter/nf_conntrack_max")
 	if limit > 0 && count >= limit-limit/50 {
 		s.report(certain, codeConntrack, allPaths, fmt.Sprintf("Run sysctl -w net.netfilter.nf_conntrack_max=%d, or find the source of the connections.", max(2*limit, 131072)),

@@ -16,7 +16,8 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// pathFaults maps a server's name to a func(upkept) member.Path, which returns the path that fails there.
+// pathFaults maps a server's name to a func(upkept) member.Path, which returns the paths that fail there,
+// separated by spaces.
 type pathFaults struct{ sync.Map }
 
 func (f *pathFaults) set(name string, failing func(upkept) member.Path) { f.Store(name, failing) }
@@ -31,8 +32,8 @@ func (p gateProber) failing() member.Path {
 	return ""
 }
 
-func (p gateProber) Verify(ctx context.Context, _ time.Time) error {
-	if path := p.failing(); path != "" {
+func (p gateProber) Verify(ctx context.Context, _ time.Time, path member.Path) error {
+	if slices.Contains(strings.Fields(string(p.failing())), string(path)) {
 		_ = session.Sleep(ctx, 3*time.Second) // confirming a failure takes time
 		return probe.PathError{Path: path, Text: fmt.Sprintf("the %s probe fails", path)}
 	}
@@ -68,10 +69,24 @@ func TestProbeGateStopsAnUpgradeUntilThePathsRecover(t *testing.T) {
 	})
 }
 
+func TestProbeGateProtectsPodsWhileDNSIsAlreadyFailing(t *testing.T) {
+	inUpkeep(t, func(_ *testing.T, w *keptCluster) {
+		w.turns.faults.set("w1", func(u upkept) member.Path { return "dns " + failsIf(u.version == "v1.37.1", member.PathPod) })
+		w.order("v1.37.1")
+		w.does(planesUpgraded + ", upgrade w1")
+		w.says(5*time.Minute, "w1", "the pod probe fails. The rollout is paused")
+		w.powerOff("w1")
+		w.boot("w1")
+		w.turns.faults.set("w1", func(upkept) member.Path { return member.PathDNS })
+		w.does(allUpgraded)
+	})
+}
+
 func TestProbeGateDoesNotDeadlock(t *testing.T) {
 	for name, failing := range map[string]func(upkept) member.Path{
-		"broken before the turn":       func(upkept) member.Path { return member.PathPod },
-		"CoreDNS needs a drained node": func(u upkept) member.Path { return failsIf(u.cordoned, member.PathDNS) },
+		"broken before the turn":             func(upkept) member.Path { return member.PathPod },
+		"CoreDNS moves behind a broken path": func(u upkept) member.Path { return "pod " + failsIf(u.version == "v1.37.1", member.PathDNS) },
+		"CoreDNS needs a drained node":       func(u upkept) member.Path { return failsIf(u.cordoned, member.PathDNS) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inUpkeep(t, func(_ *testing.T, w *keptCluster) {

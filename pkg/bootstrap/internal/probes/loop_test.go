@@ -344,7 +344,7 @@ func TestServiceFaults(t *testing.T) {
 			w.spec.Network.PodNetwork, s.unproxied = "none", true
 			w.start()
 			w.quiet(3 * time.Minute)
-			if err := s.Verify(t.Context(), time.Now()); err != nil || s.Sockets() != nil {
+			if err := s.verifyAll(t.Context()); err != nil || s.Sockets() != nil {
 				t.Errorf("Verify: %v; sockets for LoadBalancer probes: %v", err, s.Sockets())
 			}
 		})

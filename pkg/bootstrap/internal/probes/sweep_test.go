@@ -1,6 +1,7 @@
 package probes
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -68,6 +69,15 @@ func TestSweepOf1000Servers(t *testing.T) {
 	})
 }
 
+func (s *server) verifyAll(ctx context.Context) error {
+	for _, path := range []member.Path{member.PathPod, member.PathClusterIP, member.PathDNS} {
+		if err := s.Verify(ctx, time.Now(), path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func TestVerify(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -101,7 +111,7 @@ func TestVerify(t *testing.T) {
 			s.Board.Update(func(s *member.Status) { s.Upkeep.State = member.UpkeepRunning })
 			w.change(func() { c.fault(w) })
 			w.pass(20 * time.Second)
-			err := s.Verify(t.Context(), time.Now())
+			err := s.verifyAll(t.Context())
 			if (err == nil) != (c.want == "") || err != nil && !strings.HasPrefix(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}

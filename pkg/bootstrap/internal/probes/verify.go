@@ -19,11 +19,10 @@ import (
 // verifyTimeout bounds the probes in one direction.
 const verifyTimeout = 20 * time.Second
 
-// Verify probes the Services and some peers now, and asks those peers to probe this server. It includes
-// the peers that have reported a failing path to this server after since. A failing path is returned as a
-// probe.PathError, and DNS only if the other paths work. A peer that also cannot reach other servers is
-// ignored if another peer works, so that one faulty server does not block everyone's upkeep.
-func (p *Prober) Verify(ctx context.Context, since time.Time) error {
+// Verify probes one kind of path now, and returns a probe.PathError if it fails. For pods, it probes some
+// peers and asks them to probe this server. It includes the peers that have reported a failing path to this
+// server after since.
+func (p *Prober) Verify(ctx context.Context, since time.Time, path member.Path) error {
 	if p.deps.Pod == nil || !p.Cluster.Spec.Network.Probing() {
 		return nil
 	}
@@ -48,13 +47,23 @@ func (p *Prober) Verify(ctx context.Context, since time.Time) error {
 		}
 		return fmt.Errorf("the probe pod is not running: %s", cmp.Or(detail, "it is starting"))
 	}
-
-	var work sync.WaitGroup
-	services := p.serviceSubjects()
-	errs, checks := make([]error, len(services)), make([]peerCheck, len(peers))
-	for i, s := range services {
-		work.Go(func() { _, errs[i] = p.verifyOutbound(ctx, own, s) })
+	if path == member.PathPod {
+		return p.verifyPods(ctx, own, peers)
 	}
+	for _, s := range p.serviceSubjects() {
+		if s.targets[0].Path == path {
+			_, err := p.verifyOutbound(ctx, own, s)
+			return err
+		}
+	}
+	return nil
+}
+
+// verifyPods ignores a peer that also cannot reach other servers if another peer works, so that one faulty
+// server does not block everyone's upkeep.
+func (p *Prober) verifyPods(ctx context.Context, own *pod, peers []seam.Peer) error {
+	var work sync.WaitGroup
+	checks := make([]peerCheck, len(peers))
 	for i, peer := range peers {
 		work.Go(func() { checks[i] = p.verifyPeer(ctx, own, peer) })
 	}
@@ -68,7 +77,7 @@ func (p *Prober) Verify(ctx context.Context, since time.Time) error {
 			return c.err
 		}
 	}
-	return cmp.Or(errs...)
+	return nil
 }
 
 type peerCheck struct {

@@ -7,28 +7,31 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// recordBaseline tells the next agent, through the turn file, whether it must wait for the probes.
+// recordBaseline tells the next agent, through the turn file, which probes it must wait for.
 func (u *AgentUpgrader) recordBaseline(ctx context.Context, pinned string) error {
 	if u.AwaitsAgent.Load() { // not a node yet
 		return nil
 	}
-	passed, err := u.gate.Probes.Baseline(ctx)
+	if u.gate.Probes.Probe == nil {
+		return u.saveVerifyAgent("", "")
+	}
+	// If the probes have failed since the last upgrade, the next agent must repair them.
+	if turn, _ := u.turns.Load(); turn.VerifyAgent == u.running {
+		return u.saveVerifyAgent(pinned, turn.ExemptAgent)
+	}
+	exempt, err := u.gate.Probes.Baseline(ctx)
 	if err != nil {
 		return err
 	}
-	// If the probes have failed since the last upgrade, the next agent must repair them.
-	if turn, _ := u.turns.Load(); !passed && turn.VerifyAgent != u.running {
-		pinned = ""
-	}
-	return u.saveVerifyAgent(pinned)
+	return u.saveVerifyAgent(pinned, exempt)
 }
 
-func (u *AgentUpgrader) saveVerifyAgent(sum string) error {
+func (u *AgentUpgrader) saveVerifyAgent(sum, exempt string) error {
 	turn, err := u.turns.Load()
-	if err != nil || turn.VerifyAgent == sum {
+	if err != nil || turn.VerifyAgent == sum && turn.ExemptAgent == exempt {
 		return err
 	}
-	turn.VerifyAgent = sum
+	turn.VerifyAgent, turn.ExemptAgent = sum, exempt
 	return u.turns.Save(turn)
 }
 
@@ -37,10 +40,12 @@ func (u *AgentUpgrader) saveVerifyAgent(sum string) error {
 // a rollback. The state is still AgentTrial, for which control planes of every release wait.
 func (u *AgentUpgrader) awaitsProbes(ctx context.Context) (bool, error) {
 	// The scheduler reports an unreadable file, and takes no turn until it is repaired.
-	if turn, err := u.turns.Load(); err != nil || turn.VerifyAgent == "" {
+	turn, err := u.turns.Load()
+	if err != nil || turn.VerifyAgent == "" {
 		return false, nil
-	} else if turn.VerifyAgent != u.running || u.AwaitsAgent.Load() {
-		return false, u.saveVerifyAgent("")
+	}
+	if turn.VerifyAgent != u.running || u.AwaitsAgent.Load() {
+		return false, u.saveVerifyAgent("", "")
 	}
 	status := member.AgentStatus{Pinned: u.running, State: member.AgentTrial, Detail: "waiting for this server to become ready and for its probes to pass"}
 	if u.verifyingSince.IsZero() {
@@ -51,9 +56,9 @@ func (u *AgentUpgrader) awaitsProbes(ctx context.Context) (bool, error) {
 		u.setStatus(status)
 		return true, nil
 	}
-	if err := u.gate.Probes.Verify(ctx, u.verifyingSince); err != nil {
+	if err := u.gate.Probes.Verify(ctx, u.verifyingSince, turn.ExemptAgent); err != nil {
 		return true, err
 	}
 	u.verifyingSince = time.Time{}
-	return false, u.saveVerifyAgent("")
+	return false, u.saveVerifyAgent("", "")
 }

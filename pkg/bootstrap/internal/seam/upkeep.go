@@ -36,10 +36,14 @@ type Turn struct {
 	Task  member.Task `json:"task,omitempty"`
 	Goal  string      `json:"goal,omitempty"`  // a version, the ID of the boot to end, or certificates
 	Begun bool        `json:"begun,omitempty"` // once set, the task always runs to completion
-	// Verify is set if the probes passed before the task, and must therefore pass after it.
+	// Verify is set if the probes must pass after the task.
 	Verify bool `json:"verify,omitempty"`
-	// VerifyAgent is the same for an agent upgrade, which has no Task: the sha256 of the new agent.
+	// Exempt lists the kinds of path that failed before the task, separated by commas.
+	Exempt string `json:"exempt,omitempty"`
+	// VerifyAgent, the sha256 of the new agent, and ExemptAgent are the same for an agent upgrade, which
+	// has no Task.
 	VerifyAgent string `json:"verifyAgent,omitempty"`
+	ExemptAgent string `json:"exemptAgent,omitempty"`
 }
 
 // Turns persists the turn across reboots.

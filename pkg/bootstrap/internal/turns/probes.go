@@ -1,9 +1,13 @@
 package turns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
@@ -20,9 +24,13 @@ const (
 	baselineTimeout = time.Minute
 )
 
-// VerifyFunc probes the data path from and to this server, and returns nil if it works or there is
-// nothing to probe. It returns a probe.PathError for DNS only if the other paths work.
-type VerifyFunc func(ctx context.Context, since time.Time) error
+// gated are the kinds of path that the gate probes. DNS is last, so that it is the reported failure only
+// if the others work.
+var gated = []member.Path{member.PathPod, member.PathClusterIP, member.PathDNS}
+
+// VerifyFunc probes one kind of path from and to this server, and returns nil if it works or there is
+// nothing to probe.
+type VerifyFunc func(ctx context.Context, since time.Time, path member.Path) error
 
 // ProbeGate keeps a turn from ending until the server's data path works again.
 type ProbeGate struct {
@@ -30,39 +38,59 @@ type ProbeGate struct {
 	Probe   VerifyFunc // nil disables the gate
 }
 
-// Baseline reports whether the probes pass before a task. Only then must they pass after it: a
-// failure that predates the task says nothing about the task, which may even be part of the repair.
-func (g *ProbeGate) Baseline(ctx context.Context) (passed bool, err error) {
+// Baseline returns the kinds of path that fail before a task, separated by commas. They need not pass
+// after it: a failure that predates the task says nothing about the task, which may even be part of the
+// repair.
+func (g *ProbeGate) Baseline(ctx context.Context) (exempt string, err error) {
 	if g.Probe == nil {
-		return false, nil
+		return "", nil
 	}
-	limited, cancel := context.WithTimeout(ctx, baselineTimeout)
+	var work sync.WaitGroup
+	failures := make([]error, len(gated))
+	for i, path := range gated {
+		work.Go(func() { failures[i] = g.awaitPass(ctx, path) })
+	}
+	if work.Wait(); ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+	var failing []string
+	for i, path := range gated {
+		failure := failures[i]
+		if path == member.PathDNS { // a drain can move CoreDNS behind the pod path that fails
+			failure = cmp.Or(failure, failures[slices.Index(gated, member.PathPod)])
+		}
+		if failure != nil {
+			g.session.Log.Warn("probes are already failing, so this upkeep turn will not wait for them", "path", path, "error", failure)
+			failing = append(failing, string(path))
+		}
+	}
+	return strings.Join(failing, ","), nil
+}
+
+func (g *ProbeGate) awaitPass(ctx context.Context, path member.Path) error {
+	ctx, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
 	for since := g.session.Now(); ; {
-		failure := g.Probe(limited, since)
-		if failure == nil {
-			return true, nil
-		}
-		if session.Sleep(limited, VerifyInterval) != nil {
-			if ctx.Err() == nil {
-				g.session.Log.Warn("probes are already failing, so this upkeep turn will not wait for them", "error", failure)
-			}
-			return false, ctx.Err()
+		if failure := g.Probe(ctx, since, path); failure == nil || session.Sleep(ctx, VerifyInterval) != nil {
+			return failure
 		}
 	}
 }
 
-// Verify returns nil if the probes pass, and otherwise explains the wait that began at since.
-func (g *ProbeGate) Verify(ctx context.Context, since time.Time) error {
-	if g.Probe == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
-	defer cancel()
-	if err := g.Probe(ctx, since); err != nil {
-		return fmt.Errorf("waiting for this server's probes to pass (since %s): %w. The rollout is paused until they do. "+
-			"Run bootstrap doctor --cluster to find the cause, or set spec.network.probes: off and run bootstrap apply to continue without probes",
-			session.FormatTime(since), err)
+// Verify returns nil if all paths that are not exempt work, and otherwise explains the wait that began
+// at since.
+func (g *ProbeGate) Verify(ctx context.Context, since time.Time, exempt string) error {
+	for _, path := range gated {
+		if g.Probe == nil || slices.Contains(strings.Split(exempt, ","), string(path)) {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, verifyTimeout)
+		err := g.Probe(limited, since, path)
+		if cancel(); err != nil {
+			return fmt.Errorf("waiting for this server's probes to pass (since %s): %w. The rollout is paused until they do. "+
+				"Run bootstrap doctor --cluster to find the cause, or set spec.network.probes: off and run bootstrap apply to continue without probes",
+				session.FormatTime(since), err)
+		}
 	}
 	return nil
 }

@@ -9,22 +9,23 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// baseline reports whether the turn will have to wait for the probes after the task. Defragmentation
+// baseline reports whether the turn will wait for the probes, and for which it will not. Defragmentation
 // cannot affect the data path, and etcd must not fill up because of the network.
-func (s *Scheduler) baseline(ctx context.Context, t member.Task) (bool, error) {
+func (s *Scheduler) baseline(ctx context.Context, t member.Task) (verify bool, exempt string, err error) {
 	if t == member.TaskDefrag || s.gate.Probes.Probe == nil {
-		return false, nil
+		return false, "", nil
 	}
 	s.status.setDetail("probing the data path before starting")
-	return s.gate.Probes.Baseline(ctx)
+	exempt, err = s.gate.Probes.Baseline(ctx)
+	return true, exempt, err
 }
 
 // awaitProbes waits until the data path works. The node stays cordoned, unless the cordon may be what
 // keeps the probes from passing.
-func (s *Scheduler) awaitProbes(ctx context.Context, outcome string) error {
+func (s *Scheduler) awaitProbes(ctx context.Context, outcome, exempt string) error {
 	s.status.setDetail(outcome + "; probing the data path")
 	for since, cordoned := s.Now(), true; ; {
-		failure := s.gate.Probes.Verify(ctx, since)
+		failure := s.gate.Probes.Verify(ctx, since, exempt)
 		if failure == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}

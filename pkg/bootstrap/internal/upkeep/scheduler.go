@@ -91,7 +91,7 @@ func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
 		case err != nil:
 			return idleInterval, err
 		case goal != "":
-			return s.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal, Verify: turn.Verify}, turn.Task != "")
+			return s.Approach(ctx, t, seam.Turn{Task: t.kind(), Goal: goal, Verify: turn.Verify, Exempt: turn.Exempt}, turn.Task != "")
 		}
 	}
 	s.status.set(ctx, "", "")
@@ -133,7 +133,7 @@ func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claime
 		if s.status.setDeferred(err != nil && !s.IsControlPlane()); err != nil {
 			return idleInterval, err
 		}
-		if turn.Verify, err = s.baseline(ctx, turn.Task); err != nil { // before the drain, which can evict CoreDNS
+		if turn.Verify, turn.Exempt, err = s.baseline(ctx, turn.Task); err != nil { // before the drain, which can evict CoreDNS
 			return idleInterval, err
 		}
 		if err := s.turns.Save(turn); err != nil {
@@ -231,7 +231,7 @@ func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release 
 	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
 	steps := []func(context.Context) error{s.healthy}
 	if turn.Verify && !failed { // a rollback halts the rollout anyway, and must be reported at once
-		steps = append(steps, func(ctx context.Context) error { return s.awaitProbes(ctx, outcome) })
+		steps = append(steps, func(ctx context.Context) error { return s.awaitProbes(ctx, outcome, turn.Exempt) })
 	}
 	for _, step := range append(steps, s.releaseTurn) {
 		if err == nil {

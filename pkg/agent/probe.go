@@ -17,6 +17,8 @@ type ProbeRequest struct {
 	Failing member.Path `json:"failing,omitempty"`
 	// Back asks the server to probe the caller's pod before it responds.
 	Back bool `json:"back,omitempty"`
+	// Kubelet asks a control plane to probe the caller's kubelet through its API server.
+	Kubelet bool `json:"kubelet,omitempty"`
 	// Once is set if the caller expects no further request, so that its connection can be closed.
 	Once bool `json:"-"`
 }
@@ -38,4 +40,6 @@ type ProbeReply struct {
 	// Faulty is set if the server's pod cannot reach a server other than the caller.
 	Faulty bool           `json:"faulty,omitempty"`
 	Back   []member.Probe `json:"back,omitempty"`
+	// Kubelet is nil unless it was requested, and the server is a control plane that probes.
+	Kubelet *member.Probe `json:"kubelet,omitempty"`
 }

@@ -77,6 +77,8 @@ type kubelets struct {
 	tunnelled bool
 	// requestsCertificate is set with serverTLSBootstrap.
 	requestsCertificate bool
+	// strict is set if the node has finished its upkeep task, so that its kubelet must be reachable.
+	strict bool
 }
 
 func (k *kubelets) targets() []node { return k.nodes() }
@@ -136,6 +138,9 @@ func (k *kubelets) probe(ctx context.Context, n node) member.Probe {
 	}
 	if k.requestsCertificate && strings.Contains(result.Detail, "tls: internal error") && time.Since(state.Metadata.CreationTimestamp) < certificateGrace {
 		return skipped(result, "the kubelet is waiting for its serving certificate")
+	}
+	if k.strict {
+		return result
 	}
 	switch status, err := k.agent(ctx, n); {
 	case err != nil && state.Spec.Unschedulable: // drained for a reboot

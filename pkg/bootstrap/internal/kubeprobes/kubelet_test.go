@@ -320,3 +320,18 @@ func TestSweepEndsWithItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestUpkeepIsNoExcuseAfterTheTask(t *testing.T) {
+	c := newCluster(1)
+	c.set("n0", func(f *fault) { f.syn = probe.Reset })
+	for _, strict := range []bool{false, true} {
+		k := &kubelets{port: 10250, api: c, syn: c.syn, strict: strict, agent: func(context.Context, node) (member.Status, error) {
+			s := healthy.status
+			s.Upkeep.State = member.UpkeepRunning
+			return s, nil
+		}}
+		if got := k.probe(t.Context(), c.nodes[0]); (got.Failure != "") != strict {
+			t.Errorf("strict %t: got %+v", strict, got)
+		}
+	}
+}

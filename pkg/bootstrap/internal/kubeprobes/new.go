@@ -138,6 +138,22 @@ func (p *Probes) Sweep(ctx context.Context) []member.Probe {
 	return slices.Concat(results...)
 }
 
+// Kubelet probes one server's kubelet now, and returns nil unless this server is a control plane that
+// probes. With strict, upkeep on that server does not excuse a failure.
+func (p *Probes) Kubelet(ctx context.Context, inst string, strict bool) *member.Probe {
+	if p.deps.Host == nil || !p.session.Cluster.Spec.Network.Probing() || !p.session.IsControlPlane() {
+		return nil
+	}
+	members := memberList{read: p.session.Fabric.Restore.Members}
+	nodes := members.reachable([]seam.Peer{{Inst: inst}})
+	if len(nodes) == 0 {
+		return &member.Probe{Path: member.PathKubelet, To: inst, Skipped: true, Detail: "the server is not in the member list"}
+	}
+	k := p.kubelets()
+	k.strict = strict
+	return new(k.probe(ctx, nodes[0]))
+}
+
 func (p *Probes) kubelets() *kubelets {
 	s, k := p.session, p.session.Cluster.Spec.Kubernetes
 	port, err := strconv.ParseUint(fmt.Sprint(k.Kubelet["port"]), 10, 16)

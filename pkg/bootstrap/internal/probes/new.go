@@ -32,6 +32,9 @@ type Host struct {
 type Deps struct {
 	Host
 	Sources []Source
+	// Kubelet probes a server's kubelet through this server's API server, and returns nil if there is none.
+	// Unless strict is set, a failure on a server in upkeep is skipped.
+	Kubelet func(ctx context.Context, inst string, strict bool) *member.Probe
 	Leaving func() bool // reports whether this server is leaving the cluster
 }
 
@@ -105,6 +108,9 @@ type complaint struct {
 func New(s *session.Session, d Deps) *Prober {
 	if d.Pressure == nil {
 		d.Pressure = func() float64 { return 0 }
+	}
+	if d.Kubelet == nil {
+		d.Kubelet = func(context.Context, string, bool) *member.Probe { return nil }
 	}
 	if d.Queue == nil {
 		d.Queue = func() probe.Queue { return probe.Queue{} }

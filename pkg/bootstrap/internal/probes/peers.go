@@ -28,6 +28,7 @@ type peerPod struct {
 	started   time.Time // by this server's clock
 	skip      string    // why it cannot be probed
 	silent    bool      // its agent did not respond
+	busy      bool      // it has a pod, but is starting or in upkeep
 	expires   time.Time
 
 	worked   [2]bool // by family
@@ -67,7 +68,7 @@ func (p *Prober) call(ctx context.Context, peer agent.Peer, r agent.ProbeRequest
 		return agent.ProbeReply{}, agent.ErrNoSuchCall
 	}
 	timeout := callTimeout
-	if r.Back {
+	if r.Back || r.Kubelet {
 		timeout += verifyTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -92,7 +93,7 @@ func (p *Prober) ask(ctx context.Context, own *pod, peer seam.Peer, r agent.Prob
 	case len(reply.Pod) == 0:
 		k.skip = "its probe pod is not running"
 	case reply.State != member.ProbesRunning && !anyState:
-		k.skip = "it is starting or in upkeep"
+		k.skip, k.busy = "it is starting or in upkeep", true
 	default:
 		if err := probe.CheckPod(p.Cluster.Spec, own.addresses, reply.Pod, reply.MTU); err != nil {
 			k.skip, k.expires = err.Error(), now.Add(time.Minute)

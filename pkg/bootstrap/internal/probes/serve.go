@@ -47,6 +47,9 @@ func (p *Prober) Probe(ctx context.Context, from agent.Caller, r agent.ProbeRequ
 	if r.Failing == member.PathKubelet || r.Failing == member.PathPod && own != nil {
 		reply.Crowded = !p.accept(complaint{peer, member.NameOf(from.Address.String(), r.Name), r.Failing, p.Now()})
 	}
+	if r.Kubelet {
+		reply.Kubelet = p.deps.Kubelet(ctx, from.Inst, true)
+	}
 	if own == nil {
 		return reply, nil
 	}

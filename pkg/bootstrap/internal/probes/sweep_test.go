@@ -98,6 +98,22 @@ func TestVerify(t *testing.T) {
 			}
 		}, "the dns probe from s0 to kube-system/kube-dns (10.96.0.10) is failing: bad-answer"},
 		{"another server is faulty", func(w *world) { w.link = isolate(2) }, ""},
+		{"no peer responds", func(w *world) { w.servers[0].stalled = true }, "the pod probe from s0 to s1 has no result: its agent is not responding"},
+		{"no peer probes in return", func(w *world) { w.servers[0].dropsBack = true }, "the pod probe from s1 to s0 has no result: s1 did not probe"},
+		{"one peer does not respond", func(w *world) { w.servers[1].stalled = true }, ""},
+		{"all peers are in upkeep", func(w *world) {
+			for _, s := range w.servers {
+				s.Board.Update(func(s *member.Status) { s.Upkeep.State = member.UpkeepRunning })
+			}
+		}, "the pod probe from s0 to s1 has no result: it is starting or in upkeep"},
+		{"no peer can have a pod", func(w *world) {
+			w.servers[1].old, w.servers[2].old = true, true
+			w.servers[3].killPod(probe.ErrNodeFull)
+		}, ""},
+		{"no pod, and no peer responds", func(w *world) {
+			w.servers[0].stalled = true
+			w.servers[0].killPod(errors.New("no sandbox"))
+		}, "the probe pod is not running: "},
 		{"no pod", func(w *world) { w.servers[0].killPod(errors.New("no sandbox")) }, "the probe pod is not running: "},
 		{"node full", func(w *world) { w.servers[0].killPod(probe.ErrNodeFull) }, ""},
 		{"no server has a pod", func(w *world) {
@@ -124,6 +140,66 @@ func TestVerify(t *testing.T) {
 					t.Errorf("status does not show why upkeep is waiting: %+v", r)
 				}
 			}
+		})
+	}
+}
+
+func TestVerifyLooksBeyondOlderAgents(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 30)
+		for _, s := range w.servers[2:] {
+			s.old = true
+		}
+		w.start()
+		w.pass(time.Minute)
+		w.servers[0].Board.Update(func(s *member.Status) { s.Upkeep.State = member.UpkeepRunning })
+		w.pass(probe.Interval)
+		w.change(func() { w.link = isolate(0) })
+		if err := w.servers[0].verifyAll(t.Context()); err == nil || !strings.Contains(err.Error(), "from s0 to s1") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestVerifyKubelets(t *testing.T) {
+	broken, slow := member.Probe{Failure: member.BadAnswer}, member.Probe{Skipped: true, Detail: "slow"}
+	for _, c := range []struct {
+		name                  string
+		servers, planes, self int
+		old                   bool // the other servers' agents
+		match                 func(from, to int) bool
+		result                member.Probe
+		want                  string
+	}{
+		{"single server", 1, 1, 0, false, nil, broken, ""},
+		{"single server, broken", 1, 1, 0, false, func(_, _ int) bool { return true }, broken, "from s0 to s0 (10.0.0.0) is failing: bad-answer"},
+		{"the only control plane", 3, 1, 0, true, nil, broken, ""},
+		{"its API server reaches no other kubelet", 3, 1, 0, false, func(_, to int) bool { return to != 0 }, broken, "from s0 to s1"},
+		{"another kubelet is broken", 3, 1, 0, false, func(_, to int) bool { return to == 1 }, broken, ""},
+		{"no other API server reaches a control plane", 3, 3, 0, false, func(from, _ int) bool { return from != 0 }, broken, "from s1 to s0"},
+		{"a worker", 4, 3, 3, false, func(_, to int) bool { return to == 3 }, broken, "from s0 to s3"},
+		{"a worker, and one API server is broken", 4, 3, 3, false, func(from, _ int) bool { return from == 0 }, broken, ""},
+		{"a worker without a result", 4, 3, 3, false, func(_, to int) bool { return to == 3 }, slow, "has no result: slow"},
+		{"older control planes", 4, 3, 3, true, func(_, _ int) bool { return true }, broken, ""},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, c.servers)
+				for i, s := range w.servers {
+					w.peers[i].ControlPlane, s.old = i < c.planes, c.old && i != c.self
+				}
+				w.kubelet = func(from *server, to int) member.Probe {
+					if c.match != nil && c.match(from.n, to) {
+						return c.result
+					}
+					return member.Probe{}
+				}
+				w.start()
+				err := w.servers[c.self].Verify(t.Context(), time.Now(), member.PathKubelet)
+				if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+					t.Errorf("got %v, want %q", err, c.want)
+				}
+			})
 		})
 	}
 }

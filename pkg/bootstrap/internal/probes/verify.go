@@ -3,6 +3,7 @@ package probes
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,8 +17,12 @@ import (
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// verifyTimeout bounds the probes in one direction.
-const verifyTimeout = 20 * time.Second
+const (
+	// verifyTimeout bounds the probes in one direction.
+	verifyTimeout = 20 * time.Second
+	// widerSample is the number of peers that are tried if none of the first sample can be probed.
+	widerSample = 32
+)
 
 // Verify probes one kind of path now, and returns a probe.PathError if it fails. For pods, it probes some
 // peers and asks them to probe this server. It includes the peers that have reported a failing path to this
@@ -30,6 +35,9 @@ func (p *Prober) Verify(ctx context.Context, since time.Time, path member.Path) 
 		session.Wake(p.wake)
 	}
 	ring := p.ring()
+	if path == member.PathKubelet {
+		return p.verifyKubelets(ctx, ring)
+	}
 	p.mu.Lock()
 	own, detail, full := p.pod, p.detail, p.full
 	complainers := slices.DeleteFunc(p.complainers(), func(peer seam.Peer) bool {
@@ -38,17 +46,17 @@ func (p *Prober) Verify(ctx context.Context, since time.Time, path member.Path) 
 	p.mu.Unlock()
 	peers := distinct(complainers[:min(len(complainers), 3)], p.sample(ring))
 	if own == nil {
-		hasPod := func(peer seam.Peer) bool {
+		mayHavePod := func(peer seam.Peer) bool {
 			reply, err := p.call(ctx, agent.Peer{Inst: peer.Inst, Address: peer.Address}, agent.ProbeRequest{})
-			return err == nil && len(reply.Pod) > 0
+			return len(reply.Pod) > 0 || err != nil && !errors.Is(err, agent.ErrNoSuchCall)
 		}
-		if full || !slices.ContainsFunc(peers, hasPod) {
+		if full || !slices.ContainsFunc(peers, mayHavePod) {
 			return ctx.Err()
 		}
 		return fmt.Errorf("the probe pod is not running: %s", cmp.Or(detail, "it is starting"))
 	}
 	if path == member.PathPod {
-		return p.verifyPods(ctx, own, peers)
+		return p.verifyPods(ctx, own, peers, ring)
 	}
 	for _, s := range p.serviceSubjects() {
 		if s.targets[0].Path == path {
@@ -59,47 +67,97 @@ func (p *Prober) Verify(ctx context.Context, since time.Time, path member.Path) 
 	return nil
 }
 
-// verifyPods ignores a peer that also cannot reach other servers if another peer works, so that one faulty
-// server does not block everyone's upkeep.
-func (p *Prober) verifyPods(ctx context.Context, own *pod, peers []seam.Peer) error {
-	var work sync.WaitGroup
-	checks := make([]peerCheck, len(peers))
-	for i, peer := range peers {
-		work.Go(func() { checks[i] = p.verifyPeer(ctx, own, peer) })
+// verifyPods needs one peer that works in both directions, unless no peer has a probe pod. It then ignores
+// the peers that also cannot reach other servers, so that one faulty server does not block everyone's upkeep.
+func (p *Prober) verifyPods(ctx context.Context, own *pod, peers, ring []seam.Peer) error {
+	verify := func(peer seam.Peer) check { return p.verifyPeer(ctx, own, peer) }
+	checks := checkAll(peers, verify)
+	if !slices.ContainsFunc(checks, func(c check) bool { return c.works || c.err != nil }) {
+		checks = append(checks, checkAll(distinct(peers, probe.Spread(ring, widerSample))[len(peers):], verify)...)
 	}
-	work.Wait()
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("probing the pod network: %w", err)
 	}
-	oneWorks := slices.ContainsFunc(checks, func(c peerCheck) bool { return c.works })
 	for _, c := range checks {
-		if c.err != nil && (!c.faulty || !oneWorks) {
+		if c.err != nil && !c.faulty {
 			return c.err
 		}
 	}
-	return nil
+	return anyWorks(checks, true)
 }
 
-type peerCheck struct {
+// check is the result for one peer. It is zero if the peer has nothing to probe.
+type check struct {
 	works, faulty bool
-	err           error
+	err           error // the path fails
+	unknown       error // the path should work, but could not be probed now
 }
 
-func (p *Prober) verifyPeer(ctx context.Context, own *pod, peer seam.Peer) (c peerCheck) {
-	results, err := p.verifyOutbound(ctx, own, subject{peer: peer})
-	if err == nil && results[0].Skipped {
+func checkAll(peers []seam.Peer, verify func(seam.Peer) check) []check {
+	var work sync.WaitGroup
+	checks := make([]check, len(peers))
+	for i, peer := range peers {
+		work.Go(func() { checks[i] = verify(peer) })
+	}
+	work.Wait()
+	return checks
+}
+
+// anyWorks returns nil if one check works. Otherwise it returns the first failure or, with needsProof, the
+// first reason why a path could not be probed.
+func anyWorks(checks []check, needsProof bool) error {
+	var failure, unknown error
+	for _, c := range checks {
+		if c.works {
+			return nil
+		}
+		if failure = cmp.Or(failure, c.err); needsProof {
+			unknown = cmp.Or(unknown, c.unknown)
+		}
+	}
+	return cmp.Or(failure, unknown)
+}
+
+// judge returns the check for the results of one sender.
+func judge(from string, results ...member.Probe) check {
+	if err := firstFailure(from, results); err != nil {
+		return check{err: err}
+	}
+	for _, r := range results {
+		if r.Skipped {
+			text := fmt.Sprintf("the %s probe from %s to %s has no result: %s", r.Path, from, r.To, r.Detail)
+			return check{unknown: errors.New(session.Sanitise(text, 2*maxDetail))}
+		}
+	}
+	return check{works: true}
+}
+
+func (p *Prober) verifyPeer(ctx context.Context, own *pod, peer seam.Peer) check {
+	self := p.Self.Node.Name
+	results, _ := p.verifyOutbound(ctx, own, subject{peer: peer})
+	c := judge(self, results...)
+	if c.unknown != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if k := p.peers[peer.Inst]; k.skip != "" && !k.silent && !k.busy {
+			return check{}
+		}
 		return c
 	}
 	// A stateful filter can let replies in, but no new connections.
-	_, reply := p.ask(ctx, own, peer, agent.ProbeRequest{Back: err == nil}, false)
-	if err == nil {
+	k, reply := p.ask(ctx, own, peer, agent.ProbeRequest{Back: c.works}, false)
+	if c.works {
 		back := reply.Back[:min(len(reply.Back), 2)]
-		for i := range back {
-			back[i].Path, back[i].To = member.PathPod, p.Self.Node.Name
+		if len(back) == 0 {
+			back = []member.Probe{{Skipped: true, Detail: fmt.Sprintf("%s did not probe, because %s", k.name, cmp.Or(k.skip, "it was not ready"))}}
 		}
-		err = firstFailure(results[0].To, back)
+		for i := range back {
+			back[i].Path, back[i].To = member.PathPod, self
+		}
+		c = judge(results[0].To, back...)
 	}
-	return peerCheck{works: err == nil, faulty: reply.Faulty, err: err}
+	c.faulty = reply.Faulty
+	return c
 }
 
 func (p *Prober) verifyOutbound(ctx context.Context, own *pod, s subject) ([]member.Probe, error) {

@@ -42,6 +42,8 @@ type world struct {
 	cut [2]int
 	// rejects is set if a REJECT rule makes the cut, so that connections are refused.
 	rejects bool
+	// kubelet returns the result of a probe by a control plane.
+	kubelet func(from *server, to int) member.Probe
 	// service returns the reply of a Service, and its delay.
 	service func(from *server, p probe.Packet) (probe.Outcome, time.Duration)
 }
@@ -54,6 +56,7 @@ type server struct {
 	rand *rand.Rand
 
 	dual, old, down, unproxied bool
+	dropsBack                  bool // its calls that ask for a probe in return time out
 	stopped                    bool // nothing listens on the agent's port
 	podError                   error
 	generation                 int
@@ -106,7 +109,7 @@ func (w *world) start(running ...int) (stop func()) {
 				Pressure:  func() float64 { return read(w, &s.pressure) },
 				Unproxied: func(netip.Addr) bool { return read(w, &s.unproxied) },
 			},
-			Sources: []Source{source{s}}, Leaving: func() bool { return read(w, &s.leaving) },
+			Sources: []Source{source{s}}, Kubelet: s.probeKubelet, Leaving: func() bool { return read(w, &s.leaving) },
 		})
 	}
 	for _, s := range w.servers {
@@ -202,6 +205,18 @@ func (s *server) findCauses(_ context.Context, t probe.Traffic) []member.Finding
 	return []member.Finding{{Text: "a filter drops packets"}}
 }
 
+func (s *server) probeKubelet(_ context.Context, inst string, _ bool) *member.Probe {
+	s.w.mu.Lock()
+	defer s.w.mu.Unlock()
+	if !s.w.peers[s.n].ControlPlane {
+		return nil
+	}
+	to := slices.IndexFunc(s.w.peers, func(p seam.Peer) bool { return p.Inst == inst })
+	result := s.w.kubelet(s, to)
+	result.Path, result.To, result.Address = member.PathKubelet, s.w.servers[to].name, s.w.peers[to].Address
+	return &result
+}
+
 type source struct{ s *server }
 
 func (s source) Results(context.Context, bool) []member.Probe { return read(s.s.w, &s.s.sourced) }
@@ -231,7 +246,7 @@ func (c calls) Probe(ctx context.Context, p agent.Peer, r agent.ProbeRequest) (r
 	w.mu.Lock()
 	c.from.calls, to.served, c.from.called[to.n] = c.from.calls+1, to.served+1, true
 	delay, old, claims := latency+to.lag, to.old, to.claims
-	if to.down || to.stalled || c.from.stalled || w.isCut(c.from, to) {
+	if to.down || to.stalled || c.from.stalled || r.Back && c.from.dropsBack || w.isCut(c.from, to) {
 		delay = time.Hour
 	}
 	refused := w.refuses(c.from, to)

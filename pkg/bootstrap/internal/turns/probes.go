@@ -26,7 +26,7 @@ const (
 
 // gated are the kinds of path that the gate probes. DNS is last, so that it is the reported failure only
 // if the others work.
-var gated = []member.Path{member.PathPod, member.PathClusterIP, member.PathDNS}
+var gated = []member.Path{member.PathPod, member.PathClusterIP, member.PathKubelet, member.PathDNS}
 
 // VerifyFunc probes one kind of path from and to this server, and returns nil if it works or there is
 // nothing to probe.

@@ -145,7 +145,8 @@ func runTests(ctx context.Context, c *cluster, built images.Conformance, procs i
 			"--procs="+strconv.Itoa(l.procs), "--focus="+l.focus(), "--timeout=24h", "-v", "--no-color", "--silence-skips",
 			"--output-dir="+dir, "--json-report=report.json", "--keep-separate-reports", built.Suite, "--",
 			"--kubeconfig="+kubeconfig, "--kubectl-path="+kubectlPath, "--provider=skeleton",
-			"--disable-log-dump", "--report-dir="+dir)
+			// Only the first process counts the nodes, so the others would skip tests that need two.
+			"--num-nodes="+strconv.Itoa(len(c.workers)), "--disable-log-dump", "--report-dir="+dir)
 		// The caller's proxy, kubeconfig and kubectl preferences must not reach the tests.
 		cmd.Env = []string{"HOME=" + filepath.Join(c.Dir(), "home"), "PATH=" + filepath.Dir(kubectlPath) + ":/usr/sbin:/usr/bin:/sbin:/bin"}
 		log := filepath.Join(dir, "ginkgo.log")

@@ -20,7 +20,6 @@ import (
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/events"
 	"github.com/mustermetal/muster/pkg/firewall"
-	"github.com/mustermetal/muster/pkg/internal/enforcer"
 	"github.com/mustermetal/muster/pkg/kubeadm"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine/internal/causes"
@@ -71,7 +70,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
-		Probes:       bootstrap.ProbeHost{Pod: newProbePod(c.Spec, units), Inspect: inspector.Inspect, Pressure: probehost.Pressure, Queue: enforcer.Backlog, Unproxied: probehost.Unproxied(c.Spec.Kubernetes), SYN: kubeHost.SYN},
+		Probes:       bootstrap.ProbeHost{Pod: newProbePod(c.Spec, units), Inspect: inspector.Inspect, Pressure: probehost.Pressure, Queue: policyQueue, Unproxied: probehost.Unproxied(c.Spec.Kubernetes), SYN: kubeHost.SYN},
 		Host:         host,
 		Journal:      journal,
 		Kubernetes:   k,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/enforcer"
 	"github.com/mustermetal/muster/pkg/internal/probe"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/machine/internal/causes"
@@ -25,6 +26,8 @@ func newProbePod(spec cluster.Spec, units *systemd.Manager) probe.Pod {
 // PassProbeSockets opens sockets in the probe pod, and passes them to the agent. It runs in
 // muster-probe.service.
 func PassProbeSockets() error { return probepod.PassSockets(layout.ProbeRequest) }
+
+func policyQueue() probe.Queue { return probe.Queue(enforcer.Backlog()) }
 
 // nodeInspector looks for the local causes of failing probes, once the node's name is known.
 type nodeInspector struct {

@@ -14,8 +14,6 @@ import (
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
-
-	"github.com/mustermetal/muster/pkg/internal/probe"
 )
 
 const (
@@ -53,8 +51,11 @@ func Read(ctx context.Context) (State, error) {
 	return s, err
 }
 
+// QueueState counts the packets that are waiting in the queue, and all that have entered it.
+type QueueState struct{ Waiting, Entered uint32 }
+
 // Backlog reads the enforcer's queue. It is empty if there is no enforcer.
-func Backlog() probe.Queue {
+func Backlog() QueueState {
 	queues, _ := os.ReadFile(queuesFile)
 	q, _ := parseQueue(string(queues))
 	return q
@@ -62,14 +63,14 @@ func Backlog() probe.Queue {
 
 // parseQueue reads the columns queue number, port ID, packets waiting, copy mode, copy range, two drop
 // counters and last packet ID.
-func parseQueue(queues string) (q probe.Queue, found bool) {
+func parseQueue(queues string) (q QueueState, found bool) {
 	for line := range strings.Lines(queues) {
 		var number, unused int64
 		if _, err := fmt.Sscan(line, &number, &unused, &q.Waiting, &unused, &unused, &unused, &unused, &q.Entered); err == nil && number == Queue {
 			return q, true
 		}
 	}
-	return probe.Queue{}, false
+	return QueueState{}, false
 }
 
 // hasRules does not settle for the table, which is listed even during a transaction that the kernel rejects.

@@ -184,7 +184,6 @@ func TestIncompleteTraffic(t *testing.T) {
 	l := newLab(t)
 	l.traffic.Peers[0].Pod = netip.Addr{}
 	l.traffic.Peers = append(l.traffic.Peers, probe.Peer{Name: "w3"})
-	l.traffic.Services = []netip.AddrPort{netip.MustParseAddrPort("203.0.113.1:0")}
 	l.server.sh(t, "iptables-nft -A INPUT -p udp --dport 8472 -j DROP")
 	if found := l.inspect(t); len(found) != 1 || !strings.Contains(found[0].Text, "drops VXLAN") {
 		t.Errorf("got %+v", found)

@@ -148,6 +148,9 @@ func where(servers []member.Status, is func(member.Status) bool) []member.Status
 
 func answers(s member.Status) bool { return !s.Time.IsZero() }
 
+// isUp reports whether the kernel of a server responds although its agent does not.
+func isUp(s member.Status) bool { return s.AgentStopped || s.AgentSlow }
+
 // names fits into a line, however many they are.
 func names(servers []member.Status) string {
 	const most = 5

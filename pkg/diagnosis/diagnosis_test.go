@@ -52,6 +52,7 @@ func TestOf(t *testing.T) {
 		{"an election", func(s servers) { off(s[:1]); s[1].Health.Etcd.Leader, s[2].Health.Etcd.Leader = false, false }, true, "[silent]", "cp1"},
 		{"earlier agents", func(s servers) { s[0].Health, s[1].Health, s[2].Health = nil, nil, nil }, true, "[]", ""},
 		{"two agents are stopped", func(s servers) { voters(s[:3]); off(s[1:3]); s[1].AgentStopped, s[2].AgentStopped = true, true }, true, "[agent-stopped]", "cp2, cp3: the server is up"},
+		{"an agent is slow", func(s servers) { off(s[3:4]); s[3].AgentSlow = true }, true, "[silent/agent]", "the server is up, but its agent is not responding"},
 		{"two are off", alone, false, "[etcd-no-majority directory/directory-no-majority]", "etcd has 1 of 3 members and needs 2, so the Kubernetes API is unavailable: cp2 is unreachable (first seen Jan 3 02:10:00 UTC), cp3"},
 		{"one is off, one etcd is down", func(s servers) {
 			off(s[2:3])

@@ -14,7 +14,7 @@ import (
 // controlPlane names what is wrong with etcd as a whole.
 func (d *diagnosis) controlPlane(planes, silent []member.Status) {
 	if len(silent) == len(planes) {
-		if !slices.ContainsFunc(silent, func(s member.Status) bool { return !s.AgentStopped }) {
+		if !slices.ContainsFunc(silent, func(s member.Status) bool { return !isUp(s) }) {
 			return // nothing is known of etcd
 		}
 		d.down = true

@@ -231,7 +231,7 @@ func linkServers(servers []member.Status) (n int) {
 func nobodyEligible(servers, excluded []member.Status) bool {
 	undecided := func(s member.Status) bool {
 		if !answers(s) {
-			return s.AgentStopped // its unit keeps running
+			return isUp(s) // its unit keeps running
 		}
 		return !isExcluded(s)
 	}

@@ -13,7 +13,7 @@ import (
 // alone is for a server that hears nobody. In a cluster of three that is likelier to be the others.
 func (d *diagnosis) alone(servers []member.Status) bool {
 	own := where(servers, answers)
-	if len(own) != 1 || len(servers) < 4 || own[0].States().Restoring || own[0].Role == member.NoRole || slices.ContainsFunc(servers, func(s member.Status) bool { return s.AgentStopped }) {
+	if len(own) != 1 || len(servers) < 4 || own[0].States().Restoring || own[0].Role == member.NoRole || slices.ContainsFunc(servers, isUp) {
 		return false
 	}
 	if len(where(servers, func(s member.Status) bool { return s.Role == own[0].Role })) == 1 || etcdOf(own[0]).Leader {
@@ -40,7 +40,7 @@ func (d *diagnosis) silent(servers []member.Status) {
 		successor := slices.ContainsFunc(servers, func(o member.Status) bool { return answers(o) && o.Name == s.Name }) // its line says what it waits for
 		return !answers(s) && !d.explained[s.Name] && !successor
 	})
-	if off := where(missing, func(s member.Status) bool { return !s.AgentStopped }); len(off) > 0 {
+	if off := where(missing, func(s member.Status) bool { return !isUp(s) }); len(off) > 0 {
 		text := absence(off[0]) + ". It is powered off, rebooting, or disconnected from the cluster's network."
 		if len(off) > 1 {
 			text = fmt.Sprintf("%s are unreachable (first seen on %s at %s). They are powered off or disconnected from the cluster's network; look for a common cause.", names(off), off[0].Name, moment(off[0].SilentSince))
@@ -49,6 +49,9 @@ func (d *diagnosis) silent(servers []member.Status) {
 			text += " The cluster is still available."
 		}
 		d.add(Silent, off, text+" Check power and cabling, and run bootstrap status on the server's console. If a server is permanently lost, run bootstrap replace.")
+	}
+	if slow := where(missing, func(s member.Status) bool { return s.AgentSlow }); len(slow) > 0 {
+		d.addCoded(Silent, "agent", slow, names(slow)+": the server is up, but its agent is not responding. The server may be overloaded: check uptime there. Otherwise, run systemctl restart muster on that server.")
 	}
 	if on := where(missing, func(s member.Status) bool { return s.AgentStopped }); len(on) > 0 {
 		d.add(AgentStopped, on, names(on)+": the server is up, but its agent is not running. Kubernetes is not affected. Unless the agent is already restarting, run systemctl restart muster on that server, and see journalctl -u muster.")

@@ -61,6 +61,8 @@ type Status struct {
 	SilentSince time.Time `json:"silentSince,omitzero"`
 	// AgentStopped says of such a server that it is on: its kernel refuses the connection.
 	AgentStopped bool `json:"agentStopped,omitempty"`
+	// AgentSlow is set if such a server's kernel accepts the connection, but its agent does not respond.
+	AgentSlow bool `json:"agentSlow,omitempty"`
 }
 
 // CertificateStatus says when the first of a server's certificates ends.

@@ -2,8 +2,11 @@ package status
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
@@ -19,6 +22,8 @@ const (
 	dialAfter = session.StatusTimeout / 4
 )
 
+var errSlow = fmt.Errorf("no response within %s: %w", slowTimeout, context.DeadlineExceeded)
+
 // queryPatiently is like queryPeers with StatusTimeout, but waits longer for servers that are only slow.
 func (m *Monitor) queryPatiently(ctx context.Context, all []session.Reply, r agent.LookRequest) []session.Reply {
 	var wg sync.WaitGroup
@@ -29,14 +34,17 @@ func (m *Monitor) queryPatiently(ctx context.Context, all []session.Reply, r age
 			address := all[i].Peer.Address
 			giveUp := time.AfterFunc(session.StatusTimeout, func() { cancel(context.DeadlineExceeded) })
 			defer giveUp.Stop()
+			var accepts atomic.Bool
 			dial := time.AfterFunc(dialAfter, func() {
 				if len(m.doctor.Unreached(ctx, address, []uint16{m.Cluster.Spec.Ports.Agents})) == 0 {
-					giveUp.Stop()
+					accepts.Store(giveUp.Stop())
 				}
 			})
 			defer dial.Stop()
 			if m.queryPeers(ctx, all[i:i+1], slowTimeout, r); all[i].Err != nil && ctx.Err() != nil {
 				all[i].Err = context.Cause(ctx)
+			} else if errors.Is(all[i].Err, context.DeadlineExceeded) && accepts.Load() {
+				all[i].Err = errSlow
 			}
 		})
 	}

@@ -137,7 +137,7 @@ func (r *Reporter) list(ctx context.Context, own member.Status, query func(conte
 	if out = []member.Status{own}; !r.Connected.Load() {
 		return out, false
 	}
-	seen, stopped := map[string]bool{own.Inst: true}, map[string]bool{}
+	seen, failures := map[string]bool{own.Inst: true}, map[string]error{}
 	replies := make(chan []session.Reply, 1)
 	go func() { replies <- query(ctx) }()
 	rows := r.ListMembers(ctx)
@@ -149,7 +149,7 @@ func (r *Reporter) list(ctx context.Context, own member.Status, query func(conte
 		}
 	}
 	for _, reply := range <-replies {
-		stopped[reply.Peer.Inst] = errors.Is(reply.Err, syscall.ECONNREFUSED)
+		failures[reply.Peer.Inst] = reply.Err
 		if seen[reply.Peer.Inst] || reply.Err != nil && reply.Unreachable {
 			continue
 		}
@@ -165,7 +165,8 @@ func (r *Reporter) list(ctx context.Context, own member.Status, query func(conte
 		}
 	}
 	for i := range out {
-		out[i].AgentStopped = stopped[out[i].Inst]
+		err := failures[out[i].Inst]
+		out[i].AgentStopped, out[i].AgentSlow = errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, errSlow)
 	}
 	explainLag(out)
 	slices.SortFunc(out, func(x, y member.Status) int {

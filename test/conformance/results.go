@@ -119,11 +119,13 @@ func (r *results) update(change func()) {
 	}
 }
 
-// outstanding returns the selected tests that have not passed.
+// outstanding returns the selected tests that have neither passed nor failed for a known reason.
 func (r *results) outstanding() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.verdict(name) == passed })
+	return slices.DeleteFunc(slices.Clone(r.names), func(name string) bool {
+		return r.verdict(name) == passed || r.verdict(name) == failed && knownFailures[name] != ""
+	})
 }
 
 // notStarted returns the tests that have no attempt in this run.

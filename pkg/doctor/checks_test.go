@@ -230,6 +230,7 @@ func localRows() []row {
 		{"network-policy", "skipped", "is not set", nil},
 		{"network-policy", "ok", "are enforced", given(enforcerHas(true, true, nil))},
 		{"network-policy", "warn network-policy", "broken", given(enforcerHas(true, false, errBroken))},
+		{"network-policy", "fail network-policy", "is not reading its queue", given(enforcerIsStuck)},
 		{"network-policy", "fail network-policy", "is not running", given(enforcerHas(false, true, nil))},
 		{"network-policy", "fail network-policy", "may lack the module nft_queue", given(enforcerHas(true, false, nil))},
 		{"network-policy", "fail network-policy", "may have deleted it", given(enforcerHas(true, false, nil), file("/sys/module/nft_queue/refcnt", "0"))},

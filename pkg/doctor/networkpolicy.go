@@ -29,6 +29,9 @@ func (s Server) networkPolicy(ctx context.Context) member.Check {
 	)
 	_, err = os.Stat(s.path("/sys/module/nft_queue"))
 	switch loaded := err == nil; {
+	case state.Stuck:
+		return fail(effect+"Check the server's load. To restart it, run "+restart+" on the server.",
+			problem+"kube-network-policies is not reading its queue, so new connections bypass it")
 	case state.Listening && state.Rules:
 		return ok("NetworkPolicies are enforced")
 	case !state.Listening:
@@ -39,6 +42,6 @@ func (s Server) networkPolicy(ctx context.Context) member.Check {
 			problem+"the nftables table inet %s is missing or empty", enforcer.Table)
 	}
 	// A built-in nft_queue does not appear in /sys/module either.
-	return fail(effect+"On the server, run "+modules+", then "+restart+". "+kernel,
+	return fail(effect+"A firewall reload may have deleted it. On the server, run "+modules+", then "+restart+". "+kernel,
 		problem+"the nftables table inet %s is missing or empty, and the kernel may lack the module nft_queue", enforcer.Table)
 }

@@ -16,3 +16,10 @@ func enforcerHas(listening, rules bool, err error) setup {
 		}
 	}
 }
+
+func enforcerIsStuck(t *testing.T, s *Server) {
+	enforcerHas(true, true, nil)(t, s)
+	s.Enforcer = func(context.Context) (enforcer.State, error) {
+		return enforcer.State{Listening: true, Rules: true, Stuck: true}, nil
+	}
+}

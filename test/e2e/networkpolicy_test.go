@@ -151,6 +151,12 @@ func TestNetworkPolicy(t *testing.T) {
 	awaitScript(worker, "the restarted enforcer", enforced)
 	c.awaitTraffic(false, shop, stranger)
 
+	// Once the queue of a hung enforcer is full, all connections pass, including the probes.
+	c.sh(worker, "pkill -STOP -x netpol")
+	c.awaitSays(cp, time.Minute, worker.Name+": NetworkPolicies are not enforced", "not reading its queue")
+	c.sh(worker, "pkill -CONT -x netpol")
+	c.awaitTraffic(false, shop, stranger)
+
 	testProbesUnderDefaultDeny(c, shop, stranger)
 
 	c.eventually(3*time.Minute, "bootstrap apply", func() error { // the API server has just restarted

@@ -22,6 +22,10 @@ const (
 	// Queue is the netfilter queue on which it receives packets. Other programs default to 0.
 	Queue = 98
 
+	// fullQueue is a little less than the packets that fit into a socket buffer of the default size,
+	// which fills before the queue does.
+	fullQueue = 200
+
 	queuesFile = "/proc/thread-self/net/netfilter/nfnetlink_queue"
 )
 
@@ -29,6 +33,7 @@ const (
 type State struct {
 	Listening bool // a process reads Queue
 	Rules     bool // Table has rules; the enforcer writes all or none
+	Stuck     bool // Queue is full and not draining, so new connections bypass the enforcer
 }
 
 // Read returns the state in the calling thread's network namespace.
@@ -38,15 +43,18 @@ func Read(ctx context.Context) (State, error) {
 		return State{}, fmt.Errorf("listing the netfilter queues: %w", err)
 	}
 	var s State
-	_, s.Listening = parseQueue(string(queues))
-	if s.Rules, err = hasRules(); err != nil || s.Rules || !s.Listening {
+	var before QueueState
+	before, s.Listening = parseQueue(string(queues))
+	full := before.Waiting >= fullQueue
+	if s.Rules, err = hasRules(); err != nil || s.Rules && !full || !s.Listening {
 		return s, err
 	}
-	// A listing can be empty while the enforcer is replacing its table.
+	// A listing can be empty while the enforcer is replacing its table, and a burst can fill the queue.
 	select {
 	case <-ctx.Done():
 	case <-time.After(50 * time.Millisecond):
 	}
+	s.Stuck = full && Backlog().Waiting == before.Waiting
 	s.Rules, err = hasRules()
 	return s, err
 }

@@ -142,7 +142,9 @@ func (w *world) change(f func()) {
 	f()
 }
 
+// pass advances the virtual time. Until the next call, a test may read the servers' fields without the lock.
 func (w *world) pass(d time.Duration) {
+	w.change(func() {}) // the race detector does not see that sleeping orders those reads before later writes
 	time.Sleep(d)
 	synctest.Wait()
 }

@@ -164,7 +164,7 @@ func (c breaking) diagnosed(f fault) string {
 	began, first := time.Now(), ""
 	err := c.within(namedWithin, func() error {
 		first, _, _ = strings.Cut(c.sh(c.named(f.askedOn), "bootstrap status"), "\n")
-		if !regexp.MustCompile("^PROBLEM: .*" + f.names).MatchString(first) {
+		if problem, found := strings.CutPrefix(first, "PROBLEM: "); !found || !regexp.MustCompile(f.names).MatchString(problem) {
 			c.pause(time.Second / 2)
 			return errors.New(first)
 		}

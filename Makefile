@@ -158,7 +158,7 @@ boot-arm64: build check-arm64 ## build an arm64 disk image and boot it in QEMU; 
 	test/need.sh arm64
 	MUSTER_ARM64=$(CURDIR)/bin/bootstrap_linux_arm64 MUSTER_MACHINES=$(CURDIR)/bin/machines $(PURE) go test -count=1 -v -timeout 1h -run TestBootArm64 ./test/machines
 
-fault-table: image ## inject 45 faults into a cluster, and record the first status message for each in docs/faults.md (8 minutes)
+fault-table: image ## inject 45 faults into a cluster, and record the first status message for each in docs/faults.md (10 minutes)
 	MUSTER_E2E=all MUSTER_FAULT_TABLE=$(CURDIR)/docs/faults.md MUSTER_IMAGE=$(CURDIR)/bin/image.json $(PURE) go test -count=1 -v -timeout 60m -run '^TestFaultTable$$' ./test/e2e
 
 crash-table: image ## power off a server at every step of joining the cluster, and print the results (45 minutes; ROUND=05: one of 21 formations)

@@ -140,8 +140,8 @@ func (r *Rig) Status(ctx context.Context) (status []byte, from string, err error
 	return nil, "", errors.Join(errs...)
 }
 
-// CollectLogs saves into dir, for each server, its console and, when it is on, its
-// whole journal; and what the ToR said. It saves what it can.
+// CollectLogs saves into dir the routers' logs and each server's console. For a running server,
+// it also saves the journal and the logs of the system pods. It saves what it can.
 func (r *Rig) CollectLogs(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("saving logs: %w", err)
@@ -161,6 +161,9 @@ func (r *Rig) CollectLogs(ctx context.Context, dir string) error {
 		}
 		out, err := s.Exec(ctx, "journalctl", "--no-pager", "--output=short-iso-precise")
 		save(s.Name+".journal", []byte(out), err)
+		// The search starts above /var/log/pods, which exists only once the kubelet has run.
+		out, err = s.Exec(ctx, "find", "/var/log", "-path", "/var/log/pods/kube-*", "-type", "f", "!", "-name", "*.gz", "-exec", "tail", "-vn", "+1", "{}", "+")
+		save(s.Name+".pods", []byte(out), err)
 	}
 	logs := []string{"metadata.out"}
 	if r.Network() == Routed {

@@ -29,7 +29,13 @@ const (
 	TaskSnapshot Task = "snapshot"
 	TaskAgent    Task = "agent-upgrade" // its state is in AgentStatus
 	TaskDefrag   Task = "defragmentation"
+
+	TaskConfigure Task = "reconfiguration" // of the control plane and the kubelet
+	TaskRuntime   Task = "runtime-upgrade" // of containerd, runc and the CNI plugins
 )
+
+// IsRollout reports whether a spec revision starts the task, and a server can roll it back.
+func (t Task) IsRollout() bool { return t == TaskUpgrade || t == TaskConfigure || t == TaskRuntime }
 
 // States of a task.
 const (

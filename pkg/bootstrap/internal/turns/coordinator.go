@@ -62,7 +62,7 @@ func (c *coordinator) interval() time.Duration {
 
 // answer decides a member's request, and records a granted claim in the ledger.
 func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnRequest) (v agent.TurnReply, err error) {
-	if !slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskAgent, member.TaskDefrag}, r.Task) {
+	if !r.Task.IsRollout() && !slices.Contains([]member.Task{member.TaskRenewCA, member.TaskReboot, member.TaskAgent, member.TaskDefrag}, r.Task) {
 		return v, fmt.Errorf("%w: unknown task %q", agent.ErrRefused, session.Sanitise(string(r.Task), 40))
 	}
 	r.Target = session.Sanitise(r.Target, 64)

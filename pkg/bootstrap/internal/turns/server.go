@@ -46,7 +46,7 @@ func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepR
 		}
 	case r.Step == agent.UpkeepUncordon:
 		err = s.kubernetes.CordonForUpkeep(ctx, row.Name, false)
-	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot, member.TaskScaleDown, member.TaskDefrag}, r.Task):
+	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskConfigure, member.TaskRuntime, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot, member.TaskScaleDown, member.TaskDefrag}, r.Task):
 		const longest = 250 // bytes, so that a thousand servers fit into one ConfigMap
 		err = s.kubernetes.Report(ctx, row.Name, r.Task, session.Sanitise(r.Text, longest), r.Failed)
 	case r.Step == agent.UpkeepProblem:

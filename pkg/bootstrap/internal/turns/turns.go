@@ -130,7 +130,7 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		return agent.TurnReply{Why: fmt.Sprintf("waiting for this server's %s to finish", own), Yield: true}
 	}
 	slots := 1
-	if !r.Self.ControlPlane && !r.NoLedger && (r.Task == member.TaskUpgrade || r.Task == member.TaskReboot) {
+	if !r.Self.ControlPlane && !r.NoLedger && (r.Task.IsRollout() || r.Task == member.TaskReboot) {
 		slots = max(1, r.MaxUnavailable)
 	}
 	var busy, queued, blocked, unavailable tally
@@ -218,7 +218,7 @@ func (r Request) precedes(p *Server, slots int) int {
 	switch {
 	case p.Upkeep.Task != r.Task:
 		return 0
-	case p.ControlPlane && !r.Self.ControlPlane && r.Task == member.TaskUpgrade:
+	case p.ControlPlane && !r.Self.ControlPlane && r.Task.IsRollout():
 		return slots
 	case p.Upkeep.Deferred, r.Claimed && r.Self.Hold.Task != "":
 		return 0
@@ -249,7 +249,7 @@ func (r Request) obstacle(p *Server) obstacle {
 		return blocks
 	case p.Unreachable && !long && (r.NoLedger || !p.Upkeep.Coordinated):
 		return blocks // it may have claimed a turn that the ledger does not list
-	case p.Unreachable && long && r.Task == member.TaskUpgrade:
+	case p.Unreachable && long && r.Task.IsRollout():
 		return ignored
 	case p.Unreachable, !p.Ready:
 		return counts
@@ -266,7 +266,7 @@ func (r Request) obstacle(p *Server) obstacle {
 // describeObstacle explains why a server is an obstacle.
 func (r Request) describeObstacle(p *Server) string {
 	switch {
-	case p.Unreachable && !p.ControlPlane && r.Task == member.TaskUpgrade:
+	case p.Unreachable && !p.ControlPlane && r.Task.IsRollout():
 		return fmt.Sprintf("%s is unreachable and will be skipped after %s", p.Name, SkipAfter)
 	case p.Unreachable:
 		return fmt.Sprintf("%s is unreachable; power it on, or remove it with bootstrap replace %[1]s", p.Name)

@@ -17,10 +17,10 @@ import (
 const debianSuite = "bookworm"
 
 // debianPackages make a minimal Debian into a server as providers deliver one:
-// systemd, cloud-init and ssh, and what Kubernetes runs on a host.
+// systemd, cloud-init, sshd and sudo, and what Kubernetes runs on a host.
 var debianPackages = []string{
 	"systemd-sysv", "systemd", "dbus", "udev", "kmod", "netbase", "procps", "util-linux",
-	"iproute2", "iputils-ping", "ifupdown", "ethtool", "openssh-server", "ca-certificates",
+	"iproute2", "iputils-ping", "ifupdown", "ethtool", "openssh-server", "sudo", "ca-certificates",
 	"cloud-init", "python3", "curl", "wget", "jq", "xz-utils",
 	"iptables", "nftables", "conntrack", "ebtables", "ipset", "socat",
 }

@@ -32,6 +32,10 @@ cloud-init                cloud-init             tests validate and run user-dat
 shellcheck                shellcheck             tests lint user-data in script format
 zsh                       zsh                    tests check the zsh completion script
 fish                      fish                   tests run the fish completion script
+tcsh                      tcsh                   tests log in with csh as the login shell
+ssh                       openssh-client         tests run userdata over SSH
+sshd                      openssh-server         tests log in to a real sshd
+sudo                      sudo                   tests log in as a user other than root
 mandoc                    mandoc                 tests check the manual page
 swtpm                     swtpm                  tests use a software TPM
 xorriso                   xorriso                tests write a NoCloud disk
@@ -119,6 +123,11 @@ if has cloud-init && [ ! -e /etc/cloud/cloud-init.disabled ]; then
 	echo "make: writing /etc/cloud/cloud-init.disabled to prevent cloud-init from running on this machine" >&2
 	"${as_root[@]}" mkdir -p /etc/cloud
 	"${as_root[@]}" touch /etc/cloud/cloud-init.disabled
+fi
+if has openssh-server; then
+	echo "make: writing /etc/ssh/sshd_not_to_be_run to prevent sshd from listening on this machine" >&2
+	"${as_root[@]}" mkdir -p /etc/ssh
+	"${as_root[@]}" touch /etc/ssh/sshd_not_to_be_run
 fi
 options=()
 if has keepalived; then

@@ -44,7 +44,7 @@ func shell(t *testing.T, dir string, args ...string) string {
 // TestCompletion lets shells complete.
 func TestCompletion(t *testing.T) {
 	for _, row := range []struct{ line, want string }{
-		{"userdata re", "render"},
+		{"userdata ren", "render"},
 		{"userdata check --lo", "--lock"},
 		{"userdata render --format ig", "ignition"},
 		{"userdata render --role w", "worker"},

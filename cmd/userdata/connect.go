@@ -16,6 +16,11 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
+// remoteExitCodes ends the help of the commands that use SSH.
+const remoteExitCodes = `64 usage error, 65 invalid input, 69 no suitable server responded or the connection was
+lost, 77 the host key, the login, sudo or the request was refused.
+`
+
 // connection holds the flags of the commands that reach servers over SSH.
 type connection struct {
 	file, on string

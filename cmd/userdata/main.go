@@ -1,7 +1,7 @@
 // Command userdata is the generator: it writes a cluster file to start from,
 // checks it, and renders the user-data that servers boot with. It runs on
 // anybody's machine and needs no privileges. It uses the network only to download
-// pinned files, and to serve them to booting servers.
+// pinned files, to serve them to booting servers, and to operate the cluster over SSH.
 package main
 
 import (
@@ -9,6 +9,7 @@ import (
 	"errors"
 	"flag"
 	"os"
+	"slices"
 	_ "time/tzdata" // of windows for upkeep, where the operator's machine has none
 
 	"github.com/mustermetal/muster/cmd/userdata/internal/scaffold"
@@ -26,11 +27,13 @@ var errReported = cli.Exit(cli.Data, errors.New(""))
 func program() cli.Program {
 	return cli.Program{
 		Name: "userdata", Width: 11, Values: flagValues,
-		Commands: []cli.Command{
-			initCommand, lockCommand, checkCommand, renderCommand, serveCommand, planCommand, diffCommand, showCommand, rotateCommand, inviterCommand, schemaCommand, versionCommand,
-			cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand(),
-		},
-		Intro: `userdata generates the user-data that turns servers into a Kubernetes cluster.
+		Commands: slices.Concat(
+			cli.InSection("Prepare", initCommand, lockCommand, checkCommand, renderCommand, serveCommand, planCommand, diffCommand, showCommand, inviterCommand),
+			cli.InSection("Operate over SSH", waitCommand, statusCommand, applyCommand, snapshotCommand, reportCommand, supportCommand, rotateCommand, runCommand),
+			cli.InSection("Other", schemaCommand, versionCommand, cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand()),
+		),
+		Intro: `userdata generates the user-data that turns servers into a Kubernetes cluster,
+and operates that cluster over SSH.
 
 Usage: userdata COMMAND [flags]
 
@@ -42,8 +45,11 @@ Example:
   userdata check                     # validate cluster.yaml
   userdata render > user-data        # generate one user-data file for all servers
   userdata serve                     # serve the agent and artifacts during the first boot
+  userdata wait                      # follow the formation until the cluster works
+  userdata apply                     # roll out later changes to cluster.yaml
 
-Exit status: 0 success, 1 failure, 64 usage error, 65 invalid or missing cluster file.
+Exit status: 0 success, 1 failure, 64 usage error, 65 invalid or missing cluster file,
+69 no server responded, 77 refused.
 Run userdata COMMAND --help for more information about a command.
 `,
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 var renderCommand = cli.Command{
-	Name: "render", Args: "[-f FILE] [--lock FILE] [--secret FILE] [--api-token FILE] [--format FORMAT] [--join --ca HASH [--for TIME --servers N]] [...] > user-data", Words: cli.Any,
+	Name: "render", Args: "[-f FILE] [--lock FILE] [--secret FILE] [--api-token FILE] [--format FORMAT] [--join [--ca HASH] [--for TIME --servers N]] [...] > user-data", Words: cli.Any,
 	Summary: "print the user-data that servers boot with",
 	Help: `Prints user-data, which contains the cluster file with the secret, the fetch script
 and the systemd units. Paste it into your provider's web form or pass it to their CLI.
@@ -52,7 +52,8 @@ With packetAPI discovery, the user-data also contains the API token, read from
 --api-token or from NAME.api-token next to the cluster file. Use a read-only token.
 
 Use --join for servers that join an existing cluster. They never vote, and only join the
-cluster with the given CA. Do not use --join for the servers that form the cluster. If the
+cluster with the given CA. Without --ca, the hash is read from spec.join.ca, or from a
+server over SSH. Do not use --join for the servers that form the cluster. If the
 join policy is closed (spec.servers.enrol), --for and --servers add an invitation signed
 with NAME.invite-key. Each run creates a new invitation. With --per-server, all listed
 servers share that invitation.
@@ -66,7 +67,7 @@ Examples:
   userdata render --format iso --per-server spec --output-dir out
   userdata render --per-server servers.txt --output-dir out
   userdata render --per-server servers.txt | jq -r 'select(.server == "cp1").userData'
-  userdata render --join --ca sha256:HEX > join-user-data   # bootstrap status -o json shows caHash
+  userdata render --join > join-user-data
   userdata render --join --ca sha256:HEX --role worker --for 48h --servers 5 > join-user-data
   userdata render -f - --secret /run/secrets/k8s-bgp < cluster.yaml > user-data
 
@@ -108,6 +109,7 @@ type renderFlags struct {
 	secretFiles
 	format, prefix, limit   string
 	join                    bool
+	conn                    *connection // for finding the CA hash
 	ca                      string
 	role, server, list, dir string
 	invite                  invite
@@ -125,8 +127,9 @@ func (r *renderFlags) commonFlags(set *flag.FlagSet) func(names []string) (strin
 	set.StringVar(&r.token, "api-token", "", "the token `file` for packetAPI discovery (default: NAME.api-token next to the cluster file)")
 	set.StringVar(&r.identity, "identity", "", "the age identity `file` used to decrypt a secret named *.age")
 	set.StringVar(&r.prefix, "prefix", "", "the `directory` to install binaries under: /usr/local or /opt (default: /opt with ignition, otherwise /usr/local)")
-	set.BoolVar(&r.join, "join", false, "render for servers that join an existing cluster; requires --ca")
-	set.StringVar(&r.ca, "ca", "", "the cluster CA `hash`: sha256: followed by 64 hex digits; requires --join")
+	set.BoolVar(&r.join, "join", false, "render for servers that join an existing cluster")
+	set.StringVar(&r.ca, "ca", "", "the cluster CA `hash`: sha256: followed by 64 hex digits; requires --join (default: read from a server over SSH)")
+	r.conn = sshFlags(set)
 	r.invite.flags(set)
 	set.StringVar(&r.from, "from", "", "read pinned files from this `directory` instead of their URLs")
 	set.Func("with", "a cloud-config `file` to merge into the user-data; can be repeated", func(file string) error {
@@ -223,9 +226,7 @@ func checkJoin(join bool, ca string) error {
 	switch {
 	case !join && ca != "":
 		return cli.Exit(cli.Usage, errors.New("--ca requires --join: add --join, or remove --ca for founding servers"))
-	case join && ca == "":
-		return cli.Exit(cli.Usage, errors.New("--join requires --ca, the cluster CA hash; "+where))
-	case join && !cluster.IsCAHash(ca):
+	case ca != "" && !cluster.IsCAHash(ca):
 		return cli.Exit(cli.Usage, fmt.Errorf("--ca %q: expected sha256: and 64 hex digits; %s", ca, where))
 	}
 	return nil
@@ -265,7 +266,12 @@ func (r *renderFlags) load(ctx context.Context, s cli.Streams) (cluster.Cluster,
 	} else if key != "" {
 		fmt.Fprintln(s.Err, "warning: this user-data contains the S3 key, which the provider and every server can read: restrict the key to s3:PutObject and s3:AbortMultipartUpload, or use secretName")
 	}
-	if r.ca != "" {
+	if r.join {
+		if r.ca = cmp.Or(r.ca, c.Spec.Join.CA); r.ca == "" {
+			if r.ca, err = findCA(ctx, s, r.conn, c); err != nil {
+				return c, cli.Exit(cli.Usage, fmt.Errorf("--join requires --ca, because the cluster CA hash cannot be read from a server: %w", err))
+			}
+		}
 		if err := joining(&c, r.file, r.ca); err != nil {
 			return c, err
 		}

@@ -9,38 +9,56 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 )
 
 var rotateCommand = cli.Command{
-	Name: "rotate", Args: "[-f FILE] [--secret FILE]", Words: cli.Any,
-	Summary: "create a new secret and print the steps to roll it out",
-	Help: `Replaces NAME.secret with a new secret, and keeps the old one as NAME.secret.old
-until you remove it. No server is changed. To roll out the new secret, run
-bootstrap rotate on the servers, in the three steps that this command prints.
+	Name: "rotate", Args: "[-f FILE] [--secret FILE] [--rollout [--skip NAMES]]", Words: cli.Any,
+	Summary: "create a new cluster secret, and roll it out with --rollout",
+	Help: `Replaces NAME.secret with a new secret, and keeps the old one as NAME.secret.old.
+Without --rollout, no server is changed, and the command prints the manual steps.
 
-Example:
+With --rollout, it runs the three rounds of bootstrap rotate on every server over SSH, and
+then removes NAME.secret.old. While that file exists, --rollout resumes the rotation
+instead of creating another secret. If the secret is in a secret store (spec.secretFrom)
+or encrypted with age, replace it there first.
+
+Examples:
+  userdata rotate --rollout
+  userdata rotate --rollout --skip w2    # w2 is powered off
   userdata rotate -f clusters/k8s-bgp/cluster.yaml
 
 Exit codes: 0 success, 1 a file cannot be written, 64 usage error, 65 the cluster file or
-secret is invalid or missing, or an earlier rotation is unfinished.
+secret is invalid or missing, or an earlier rotation is unfinished, 69 a server is
+unreachable, 77 a host key, a login or a step was refused.
 `,
 	Flags: func(set *flag.FlagSet) cli.Run {
-		file := fileFlag(set)
-		secret := set.String("secret", "", "the secret `file` (default: NAME.secret next to the cluster file)")
-		return func(_ context.Context, s cli.Streams, names []string) error {
-			named, err := file(names)
-			if err != nil {
+		file, r := fileFlag(set), secretRollout{conn: sshFlags(set)}
+		set.StringVar(&r.files.secret, "secret", "", "the secret `file` (default: NAME.secret next to the cluster file)")
+		set.StringVar(&r.files.identity, "identity", "", "the age identity `file` used to decrypt a secret named *.age")
+		rollout := set.Bool("rollout", false, "switch all servers to the new secret over SSH")
+		set.Func("skip", "comma-separated `names` of servers that are powered off", func(names string) error {
+			r.skip = append(r.skip, strings.Fields(strings.ToLower(strings.ReplaceAll(names, ",", " ")))...)
+			return nil
+		})
+		return func(ctx context.Context, s cli.Streams, names []string) (err error) {
+			switch r.conn.file, err = file(names); {
+			case err != nil:
 				return err
+			case *rollout:
+				return r.run(ctx, s)
+			case r.skip != nil || r.files.identity != "" || *r.conn != connection{file: r.conn.file}:
+				return cli.Wrong(errors.New("--skip, --identity and the SSH flags require --rollout"))
 			}
-			return rotate(s, named, *secret)
+			return rotate(s, r.conn.file, r.files.secret)
 		}
 	},
 }
 
-// rotate replaces the secret; the old one is there at every moment.
+// rotate replaces the secret without contacting any server.
 func rotate(s cli.Streams, file, path string) error {
 	name, data, err := readCluster(s, file)
 	if err != nil {
@@ -59,9 +77,19 @@ func rotate(s cli.Streams, file, path string) error {
 		}
 		path = filepath.Join(filepath.Dir(file), c.Metadata.Name+".secret")
 	}
+	if err := renewSecret(path); err != nil {
+		return err
+	}
+	old := path + ".old"
+	_, err = fmt.Fprintf(s.Out, rotated, path, old, c.Metadata.Name, path, path, path, old)
+	return err
+}
+
+// renewSecret replaces the secret in a file. The old one exists at every moment.
+func renewSecret(path string) error {
 	old := path + ".old"
 	if _, err := os.Lstat(old); err == nil {
-		return cli.Exit(cli.Data, fmt.Errorf("%s already exists from an earlier rotation: remove it once no server uses it", old))
+		return cli.Exit(cli.Data, fmt.Errorf("%s already exists from an earlier rotation: finish it with userdata rotate --rollout, or remove the file once no server uses it", old))
 	}
 	secret, err := cluster.NewSecret(rand.Reader)
 	if err != nil {
@@ -75,11 +103,7 @@ func rotate(s cli.Streams, file, path string) error {
 	if err := os.Chmod(old, 0o600); err != nil {
 		return err
 	}
-	if err := replace(path, []byte(secret.Reveal()+"\n"), 0o600); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(s.Out, rotated, path, old, c.Metadata.Name, path, path, path, old)
-	return err
+	return replace(path, []byte(secret.Reveal()+"\n"), 0o600)
 }
 
 // rotated is what a new secret takes. docs/threat-model.md says what the secret is
@@ -89,7 +113,8 @@ const rotated = `wrote %s; the old secret was saved as %s
 If %s has not formed yet, render the user-data again and reinstall the servers.
 Servers with different secrets cannot communicate.
 
-If the cluster has formed, switch over in three steps; the servers stay connected.
+If the cluster has formed, run userdata rotate --rollout.
+It performs these three steps, during which the servers stay connected.
 Kubernetes does not use the secret, so its API, nodes and pods keep running.
   1. On every server, in any order: bootstrap rotate accept --yes < %s
   2. On every server: bootstrap rotate use --yes < %s

@@ -45,6 +45,8 @@ type Command struct {
 	// default or json.
 	Flags func(*flag.FlagSet) Run
 	Group *Program // its own commands, in place of Flags
+	// Verbatim ends the flags at the first word, for a command that passes its words to another program.
+	Verbatim bool
 }
 
 // InSection returns copies of the commands with Section set to title. A program's help
@@ -192,6 +194,9 @@ func (c Command) parse(set *flag.FlagSet, args []string) (words []string, err er
 	for {
 		if err := set.Parse(args); err != nil || set.NArg() == 0 {
 			return words, err
+		}
+		if c.Verbatim {
+			return set.Args(), nil
 		}
 		if len(words) == c.Words {
 			return words, fmt.Errorf("unexpected argument %q", set.Arg(0))

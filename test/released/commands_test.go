@@ -178,6 +178,9 @@ func runLine(t *testing.T, bin, dir, line string) (out, said string, code int) {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, words[0]), words[1:]...)
 	var stdout, stderr bytes.Buffer
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &stdout, &stderr
+	if words[0] == "userdata" {
+		cmd.Env = append(cmd.Environ(), "PATH=") // without ssh, it does not contact the example addresses
+	}
 	var exit *exec.ExitError
 	if err := cmd.Run(); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)

@@ -30,6 +30,8 @@ type Cluster struct {
 	Cache    string    // the file for the members seen last; empty for none
 	Progress io.Writer // is told when a search is slow; may be nil
 
+	terminal sync.Mutex // held while ssh may prompt
+
 	mu      sync.Mutex
 	seen    []server
 	avoided string
@@ -166,7 +168,10 @@ type attempt struct {
 // not bypassed through another.
 func (c *Cluster) try(ctx context.Context, s server, need Need, prompt bool) (result attempt) {
 	options, hosts := c.Options, s.hosts()
-	options.Prompt = prompt
+	if options.Prompt = prompt; prompt {
+		c.terminal.Lock()
+		defer c.terminal.Unlock()
+	}
 	if len(hosts) > 1 && IsHost(s.Name) && options.isAlias(ctx, s.Name) {
 		hosts = validHosts(append([]string{s.Via, s.Name}, hosts...))
 	}

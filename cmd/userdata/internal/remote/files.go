@@ -10,7 +10,6 @@ import (
 	"io"
 	"io/fs"
 	"strconv"
-	"strings"
 )
 
 // maxInMemory is the size of the largest upload that is stored in /run.
@@ -22,21 +21,11 @@ func (s *Session) Upload(ctx context.Context, name string, content io.Reader, si
 		return fmt.Errorf("cannot upload %q: the name must be a relative path in UTF-8", name)
 	}
 	if size > maxInMemory {
-		if _, err := s.Reserve(ctx, name); err != nil {
+		if err := s.request(ctx, bytes.NewReader(encode("reserve", name)), nil, nil); err != nil {
 			return err
 		}
 	}
 	return s.put(ctx, name, content, size)
-}
-
-// Reserve returns the path for a new file on the server's disk, and links name to it. The file is
-// removed when the session ends.
-func (s *Session) Reserve(ctx context.Context, name string) (string, error) {
-	if err := s.request(ctx, bytes.NewReader(encode("reserve", name)), nil, nil); err != nil {
-		return "", err
-	}
-	path, err := s.output(ctx, nil, "readlink", "--", name)
-	return strings.TrimSpace(string(path)), err
 }
 
 func (s *Session) put(ctx context.Context, name string, content io.Reader, size int64) error {

@@ -110,6 +110,7 @@ func TestRemoteRun(t *testing.T) {
 	r := newRemoteRack(t)
 	r.expect(0, `[remove][--on][-f][--][a 'b' "$(id)"][]input`, "run", "--on", "cp2", "--stdin", "--", "remove", "--on", "-f", "--", `a 'b' "$(id)"`, "")
 	r.expect(64, "--on NAME", "run", "--", "reset", "--yes")
+	r.expect(64, "userdata support", "run", "--on", "cp1", "--", "support")
 	r.expect(64, "expected a node name", "run", "--on", "-oProxyCommand=id", "--", "status")
 	r.expect(64, "invalid login user", "run", "--ssh-user", "$(id)", "--", "status")
 

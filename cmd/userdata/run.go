@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -80,6 +81,9 @@ func (o *runOptions) run(ctx context.Context, s cli.Streams, args []string) erro
 	}
 	if len(args) == 0 {
 		return cli.Wrong(errors.New("missing command; userdata run -- help lists the commands"))
+	}
+	if args[0] == "support" && !slices.ContainsFunc(args, path.IsAbs) && !slices.Contains(args, "--help") {
+		return cli.Wrong(errors.New("the bundle would be removed with the temporary directory: download it with userdata support, or specify an absolute path"))
 	}
 	need, anywhere := needOf(args)
 	if o.conn.on != "" {

@@ -107,6 +107,7 @@ func writeStatus(w io.Writer, list serverList, wide bool) error {
 		fmt.Fprintln(w, line)
 	}
 	writeLink(text, diagnosis.Holdings(list.Servers), wide)
+	writeRuntime(text, list.Servers, wide)
 	writeClusterUpkeep(text, list.Servers)
 	writeDoor(text, list.Servers)
 	for _, s := range list.Servers {

@@ -41,7 +41,8 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	}
 	for _, s := range servers {
 		if s.Upkeep.State == member.UpkeepRolledBack {
-			fmt.Fprintf(w, "WARNING: %s rolled back the upgrade to Kubernetes %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, s.Upkeep.Ordered)
+			what := cmp.Or(map[member.Task]string{member.TaskRuntime: "a runtime upgrade", member.TaskConfigure: "a configuration change"}[s.Upkeep.Task], "the upgrade to Kubernetes "+s.Upkeep.Ordered)
+			fmt.Fprintf(w, "WARNING: %s rolled back %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, what)
 		}
 	}
 	if !caEnd.IsZero() {

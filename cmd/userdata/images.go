@@ -77,7 +77,7 @@ func (l locker) neededImages(ctx context.Context, spec cluster.Spec, was, lock c
 	if err != nil {
 		return nil, fmt.Errorf("listing the Kubernetes images: %w", err)
 	}
-	images = append(images, spec.NamedImages()...)
+	images = append(images, spec.NamedImagesWith(lock)...)
 	for _, a := range spec.Addons {
 		manifests, err := l.manifests(ctx, a)
 		if err != nil {

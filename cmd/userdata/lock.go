@@ -36,6 +36,10 @@ binary in the same directory as this program, or the agent in the server image. 
 existing lock file keeps its agent and its default versions until you pass --update. A
 local agent is also replaced if the download cache no longer has the pinned build.
 
+--update also looks for the newest patch releases of containerd, runc, the CNI plugins,
+crictl and flannel, within the minor versions that this muster release supports. It does
+not change Kubernetes, or a version that is set in spec.artifacts.versions.
+
 Digests of the pod network images are fetched from their registry, using your docker
 credentials if present. If servers get their images from archives, or only mirrors are
 configured, these images are referenced by tag instead.
@@ -56,7 +60,7 @@ Examples:
   userdata lock --check                      # for CI: exits with 65 if the lock file is stale
   userdata lock --list | wget -x -P mirror -i -   # download files and checksums for a mirror
   userdata lock --from mirror
-  userdata lock --update                     # after installing a new release of userdata
+  userdata lock --update                     # pin the newest patch releases
   userdata lock --images                     # for air-gapped racks
 
 Exit codes: 0 success, 1 a file is unavailable, 64 usage error, 65 the cluster file
@@ -68,7 +72,7 @@ or lock file is invalid or missing, or a file fails verification.
 		check := set.Bool("check", false, "compare the lock file with the published files, without writing it")
 		list := set.Bool("list", false, "print the URLs of all files and their checksums, one per line")
 		images := set.Bool("images", false, "pin all container images and save them to archives")
-		update := set.Bool("update", false, "update the pinned agent and component versions to the defaults of this muster release")
+		update := set.Bool("update", false, "pin this muster release's agent, and the newest patch releases of the components that it supports")
 		registry := set.String("registry", "", "pull all images from this `host` (port and path are optional), as HOST/registry.k8s.io/pause")
 		return func(ctx context.Context, s cli.Streams, names []string) error {
 			named, err := file(names)
@@ -144,6 +148,9 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 		return errReported
 	}
 	wanted, err := l.wanted(spec, was)
+	if err == nil && l.update {
+		err = l.withNewestPatches(ctx, spec, wanted, was)
+	}
 	if err != nil {
 		return err
 	}
@@ -160,6 +167,7 @@ func (l locker) run(ctx context.Context, file, given string, list bool) error {
 	}
 	if !l.check {
 		l.noteAgentChange(spec, was, made)
+		l.noteRuntimeChanges(was, made)
 	}
 	l.warnOfLock(spec, made)
 	return l.conclude(path, data, made)

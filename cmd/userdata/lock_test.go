@@ -314,7 +314,7 @@ func TestLockCheck(t *testing.T) {
 	if code, _, stderr := b.userdata("lock"); code != 0 {
 		t.Fatal(stderr)
 	}
-	stale := strings.Replace(b.lock(), "version: v2.3.8", "version: v2.3.7", 1)
+	stale := strings.Replace(b.lock(), "version: v2.3.8", "version: v2.3.3", 1)
 	b.write("cluster.lock.yaml", stale)
 	code, _, stderr := b.userdata("lock", "--check")
 	if code != cli.Data || !strings.Contains(stderr, "cluster.lock.yaml is stale (line ") {

@@ -72,7 +72,7 @@ func (l locker) warnOfLock(spec cluster.Spec, made cluster.Lock) {
 	latest, _ := l.wanted(spec, made) // without a release to update to, there is nothing to report
 	for _, a := range latest {
 		switch pin, _ := made.Find(a.Name); {
-		case a.Local:
+		case a.Local, pin.IsRuntime() && patchesAhead(pin.Version, a.Version) > 0:
 		case pin.Version != a.Version:
 			fmt.Fprintf(l.Err, "warning: the lock file still pins %s %s, but this muster release defaults to %s: run userdata lock --update\n", a.Name, cmp.Or(pin.Version, "from a local build"), a.Version)
 		case !slices.Equal(pin.URLs, a.URLs):

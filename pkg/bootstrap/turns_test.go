@@ -79,6 +79,7 @@ func TestWindowClosesWhilePreparing(t *testing.T) {
 		a := w.named("w1").agent()
 		host := a.Upkeep
 		host.Turns = noTurns{}
+		host.Runtime = nil // so that the reboot is the last task
 		k := upkeep.New(a.session, upkeep.Deps{Host: host, Health: a.Kubernetes, Turns: a.turns, Yield: a.link.Yield}).Scheduler
 		slow, turn := &slowFetch{Task: k.Tasks[len(k.Tasks)-1]}, Turn{Task: member.TaskReboot, Goal: "0"}
 		var err error

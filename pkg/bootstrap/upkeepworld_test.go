@@ -24,6 +24,7 @@ type upkept struct {
 	bad              string // a version that does not run here
 	noMirror, noRoom bool
 	diskPressure     bool
+	runc             runcState
 	boots            int
 	needsReboot      bool
 	cordoned         bool
@@ -42,7 +43,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Defragmenter: &s.database}
+	return Upkeep{Runtime: fakeRuntime{f}, Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Defragmenter: &s.database}
 }
 
 func (f fakeUpkeep) get() upkept {

@@ -135,6 +135,8 @@ func (d *differ) value(path, field string, was, is side) {
 		if !equal(was.v, is.v) {
 			d.changes = append(d.changes, Change{Path: path, Old: pinned(was.v), New: pinned(is.v), Effect: Apply, Why: rules["programs[]"].why})
 		}
+	case field == "runtime":
+		d.runtime(was.v.Interface().([]cluster.Pin), is.v.Interface().([]cluster.Pin))
 	case isListOfStructs(t):
 		d.list(path, field+"[]", was, is)
 	case !equal(was.v, is.v):
@@ -170,6 +172,9 @@ func (d *differ) add(path, field string, was, is side) {
 	r, known := ruleOf(field)
 	if !known { // the test of the table keeps this from happening
 		r = rule{NewCluster, "this key is unknown to this release"}
+	}
+	if selectsRuntime(path) {
+		r = rules["runtime[]"]
 	}
 	if field == "spec.servers.controlPlanes" && is.v.Int() < was.v.Int() {
 		r.why = fmt.Sprintf(fewer, is.v.Int())

@@ -42,10 +42,11 @@ var rules = table([]group{
 	{NewServers, "installed at first boot; existing servers are not changed",
 		`lock[] lock[].name lock[].version lock[].urls lock[].amd64.sha256 lock[].amd64.size lock[].arm64.sha256 lock[].arm64.size
 		spec.artifacts.mirrors spec.artifacts.architectures
-		spec.artifacts.versions.agent spec.artifacts.versions.containerd spec.artifacts.versions.runc spec.artifacts.versions.cniPlugins spec.artifacts.versions.crictl
+		spec.artifacts.versions.agent spec.artifacts.versions.containerd spec.artifacts.versions.runc spec.artifacts.versions.cniPlugins spec.artifacts.versions.crictl spec.artifacts.versions.flannel
 		spec.artifacts.images[] spec.artifacts.images[].name spec.artifacts.images[].urls`},
 	{NewServers, "`bootstrap apply` upgrades the cluster if the lock file next to the cluster file pins this version: run `userdata lock`", `spec.kubernetes.version`},
 	{Apply, "servers download these artifacts immediately, in preparation for the upgrade to spec.kubernetes.version", `programs[] programs[].*`},
+	{Apply, "servers that run another version install this one in turn, control planes first", `runtime[] runtime[].*`},
 	{NewServers, "passed to the kubelet when a server joins; on existing servers, edit /var/lib/kubelet/kubeadm-flags.env", `spec.kubernetes.cloudProvider`},
 	{NewServers, "used only by `userdata check`", `spec.kubernetes.cloudController.addon spec.kubernetes.cloudController.manual`},
 	{NewServers, "used only by kubeadm init and kubeadm join", `spec.kubernetes.ignorePreflightErrors`},

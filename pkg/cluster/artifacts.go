@@ -28,7 +28,8 @@ type Artifacts struct {
 
 // ArtifactVersions sets the versions of components other than Kubernetes. For Kubernetes, set
 // kubernetes.version. The defaults are the versions that this muster release is tested with. A
-// lock file keeps the defaults of an earlier release until you run `userdata lock --update`.
+// lock file keeps its versions until you run `userdata lock --update`, which moves each unset
+// version to the newest patch release of the default.
 type ArtifactVersions struct {
 	// Agent is the muster release to install. If unset, spec.agent determines the
 	// agent.
@@ -41,6 +42,9 @@ type ArtifactVersions struct {
 	CNIPlugins string `yaml:"cniPlugins,omitempty"`
 	// Crictl is the cri-tools version. Default: v1.36.0.
 	Crictl string `yaml:"crictl,omitempty"`
+	// Flannel is the version of flannel's image. If it is set, the image is pinned by digest even if
+	// only mirrors or image archives are configured. Default: v0.28.11.
+	Flannel string `yaml:"flannel,omitempty"`
 }
 
 // ImageArchive is an archive created by `docker save` or `ctr images export`.
@@ -76,7 +80,7 @@ func (v *validator) artifacts() {
 	}
 	v.distinct(at+".architectures", a.Architectures)
 	n := a.Versions
-	for key, version := range map[string]string{"agent": n.Agent, "containerd": n.Containerd, "runc": n.Runc, "cniPlugins": n.CNIPlugins, "crictl": n.Crictl} {
+	for key, version := range map[string]string{"agent": n.Agent, "containerd": n.Containerd, "runc": n.Runc, "cniPlugins": n.CNIPlugins, "crictl": n.Crictl, "flannel": n.Flannel} {
 		if version != "" && !releaseWord.MatchString(version) {
 			v.errorf(at+".versions."+key, use(nearVersion(version), "remove it; the default version is then used"), "%q is not a valid version", abbreviate(version))
 		}
@@ -165,7 +169,7 @@ func (s Spec) WantedWith(lock Lock) []Artifact {
 	for _, image := range s.Artifacts.Images {
 		list = append(list, Artifact{Name: ImageArtifact(image.Name), URLs: image.URLs, Sums: sumsOfOwn, Unpublished: true})
 	}
-	list = append(list, s.images()...)
+	list = append(list, s.images(lock)...)
 	all := s.Architectures()
 	for i := range list {
 		list[i].Architectures = all

@@ -43,6 +43,10 @@ type Cluster struct {
 	// upgrade, pinned by digest. Must not be set in the cluster file that you write. `bootstrap apply`
 	// copies this list from the lock file into the spec revision that requests the upgrade.
 	Programs []Pin `yaml:"programs,omitempty"`
+	// Runtime pins containerd, runc, the CNI plugins, crictl and flannel for the servers of a running
+	// cluster. Must not be set in the cluster file that you write. `bootstrap apply` copies this list
+	// from the lock file once it differs from what the servers run.
+	Runtime []Pin `yaml:"runtime,omitempty"`
 }
 
 // Metadata identifies the cluster.

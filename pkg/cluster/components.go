@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"path"
-	"slices"
 	"strings"
 )
 
@@ -33,16 +32,13 @@ var published = []struct{ name, path, sums string }{
 
 // components returns the published files that servers install.
 func (s Spec) components(lock Lock) (list []Artifact) {
-	chosen, defaults := s.Artifacts.Versions.byName(), DefaultVersions().byName()
+	defaults := DefaultVersions().byName()
 	for _, name := range KubernetesPrograms {
-		chosen[name] = s.Kubernetes.Version
+		defaults[name] = s.Kubernetes.Version
 	}
 	for _, p := range published {
 		pin, _ := lock.Find(p.name)
-		version := or(chosen[p.name], defaults[p.name])
-		if chosen[p.name] == "" && slices.Contains(formerDefaults[p.name], pin.Version) {
-			version = pin.Version
-		}
+		version := s.versionOf(p.name, defaults[p.name], lock)
 		if pin.Version == version && pin.isDynamicContainerd() {
 			p.path = strings.Replace(p.path, "containerd-static-", "containerd-", 1)
 		}
@@ -58,5 +54,5 @@ func (p Pin) isDynamicContainerd() bool {
 
 // byName maps the names in a lock file to these versions.
 func (v ArtifactVersions) byName() map[string]string {
-	return map[string]string{"containerd": v.Containerd, "runc": v.Runc, "cni-plugins": v.CNIPlugins, "crictl": v.Crictl}
+	return map[string]string{"containerd": v.Containerd, "runc": v.Runc, "cni-plugins": v.CNIPlugins, "crictl": v.Crictl, "flannel": v.Flannel}
 }

@@ -69,6 +69,7 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		v.validate(server)
 		v.locked(server, beside.Lock != nil || beside.noLock)
 		v.programs(server || beside.noLock && beside.Read == nil)
+		v.runtime(d.stored, beside.noLock && beside.Lock != nil)
 		v.addons(beside.Read)
 		v.outbound(beside.Read)
 		v.hasImages(beside.Lock)
@@ -330,7 +331,7 @@ func (d *decoder) free(n *yaml.Node, path string, v reflect.Value) {
 }
 
 // ofServers are the keys that only the copy on a server has.
-var ofServers = map[string]bool{"secret": true, "acceptSecret": true, "apiToken": true, "lock": true, "programs": true}
+var ofServers = map[string]bool{"secret": true, "acceptSecret": true, "apiToken": true, "lock": true, "programs": true, "runtime": true}
 
 // keysOf lists the keys of a struct type in their order.
 func keysOf(t reflect.Type) []string {

@@ -274,6 +274,7 @@ func followOtherInputs(t *testing.T) {
 		api, "/secret: a", secret+"/acceptSecret: a", secret+"/acceptSecret: "+strings.Fields(secret)[1], secret+"/apiToken: a b",
 		secret+"/lock: [{name: a}, {name: a, amd64: {sha256: a, size: 0}}, {name: agent, urls: [a]}]",
 		secret+"/programs: [{name: a, version: 1.36.8, "+pin+"}]",
+		secret+"/runtime: [{name: runc, version: 1.36.8, "+pin+"}]",
 		secret+"/programs: [{name: kubelet, version: v1.36.8, "+pin+"}, {name: kubelet, version: v1.36.8, "+pin+"}]",
 	)
 	follow(func(file string) []Problem {

@@ -75,7 +75,7 @@ func literal(text string) (value *yaml.Node, rest string) {
 	return doc.Content[0], rest
 }
 
-const keyPath = `((?:apiVersion|kind|spec|metadata|programs|lock)(?:[.\[]\S*[^\s:,])?)`
+const keyPath = `((?:apiVersion|kind|spec|metadata|programs|runtime|lock)(?:[.\[]\S*[^\s:,])?)`
 
 var (
 	hintAllowed = regexp.MustCompile(`^(?:did you mean (\S+)\? )?allowed: (.*)$`)

@@ -45,7 +45,7 @@ func (k Kubernetes) APIServerImage() LockedImage {
 // NamedImages are the container images that the cluster file itself names: all but those of
 // Kubernetes, and of add-ons that are elsewhere. They have no digests.
 func (s Spec) NamedImages() (images []LockedImage) {
-	for _, i := range s.Network.Images() {
+	for _, i := range s.networkImages(Lock{}) {
 		images = append(images, LockedImage{Name: i.String(), For: PodNetworkAddon})
 	}
 	if p := s.Network.NetworkPolicy; s.Network.RunsPolicyEnforcer() && !p.HasDefaultImage() {
@@ -103,7 +103,7 @@ func (v *validator) hasImages(lock *Lock) {
 	for _, i := range lock.Images {
 		pinned[i.Name] = true
 	}
-	for _, want := range append(v.Spec.NamedImages(), v.Spec.Kubernetes.APIServerImage()) {
+	for _, want := range append(v.Spec.NamedImagesWith(*lock), v.Spec.Kubernetes.APIServerImage()) {
 		if !pinned[want.Name] {
 			v.errorf("spec.artifacts", "run `userdata lock` and review the changes", "the lock file pins container images, but not %q, which %s needs", abbreviate(want.Name), abbreviate(want.For))
 		}

@@ -87,6 +87,9 @@ func (n Network) Images() (images []Image) {
 func (p Pin) Image() (Image, bool) {
 	for _, i := range slices.Concat(Network{PodNetwork: PodNetworkFlannel}.Images(), Network{PodNetwork: PodNetworkCalico}.Images(), []Image{NetworkPolicyImage()}) {
 		if i.Pin == p.Name {
+			if daemon, _ := FlannelImages(); i == daemon && releaseWord.MatchString(p.Version) {
+				i.Tag = p.Version
+			}
 			return i, true
 		}
 	}
@@ -95,14 +98,14 @@ func (p Pin) Image() (Image, bool) {
 
 // images are what `userdata lock` asks registries for. Without the publishers among the
 // mirrors, or with archives of images, servers have images from elsewhere, and know them by
-// their tags alone.
-func (s Spec) images() []Artifact {
+// their tags alone, unless the cluster file sets a version.
+func (s Spec) images(lock Lock) []Artifact {
 	online := len(s.Artifacts.Mirrors) == 0 || slices.Contains(s.Artifacts.Mirrors, Publishers)
-	if !online || len(s.Artifacts.Images) > 0 {
-		return nil
-	}
 	var list []Artifact
-	for _, i := range s.Network.Images() {
+	for _, i := range s.networkImages(lock) {
+		if (!online || len(s.Artifacts.Images) > 0) && s.Artifacts.Versions.byName()[i.Pin] == "" {
+			continue
+		}
 		manifest := path.Join(i.Registry, "v2", i.Repository, "manifests", i.Tag)
 		list = append(list, Artifact{Name: i.Pin, Version: i.Tag, URLs: s.mirrored(manifest, ""), Image: i.String()})
 	}

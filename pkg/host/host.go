@@ -88,6 +88,7 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 		name string
 		do   func(ctx context.Context) error
 	}{
+		{"runtime", h.recoverRuntime},
 		{"space", func(context.Context) error { return h.checkSpace() }},
 		{"programs", func(ctx context.Context) error { return h.installPrograms(ctx, progress) }},
 		{"kernel and hardware", func(context.Context) error { return h.checkSystem() }},

@@ -189,7 +189,7 @@ func TestPrepare(t *testing.T) {
 	if err := h.Prepare(t.Context(), func(p member.Preparation) { steps = append(steps, p.Step) }); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"space", "programs", "kernel and hardware", "swap", "kernel modules", "artefacts", "versions", "kernel settings", "names", "units", "containerd", "images", ""}
+	want := []string{"runtime", "space", "programs", "kernel and hardware", "swap", "kernel modules", "artefacts", "versions", "kernel settings", "names", "units", "containerd", "images", ""}
 	if diff := cmp.Diff(want, steps); diff != "" {
 		t.Error(diff)
 	}

@@ -87,11 +87,15 @@ func (h *Host) installed() installed {
 
 func (h *Host) remember(i installed, p cluster.Pin) error {
 	i.Artefacts[p.Name] = p.For(h.Arch).SHA256
-	data, err := json.Marshal(i)
+	return h.writeJSON(installedFile, i)
+}
+
+func (h *Host) writeJSON(path string, v any) error {
+	data, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	return h.Write(h.path(installedFile), append(data, '\n'), 0o600)
+	return h.Write(h.path(path), append(data, '\n'), 0o600)
 }
 
 // The programs that the lock file pins and the image lacks are installed here, each as

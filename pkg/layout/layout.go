@@ -108,6 +108,12 @@ const (
 // Allowlist holds the members' addresses for the firewall, with public node addresses.
 const Allowlist = "/var/lib/muster/allowlist.json"
 
+// RuntimeUpgrade records an upgrade of the container runtime, and TrialPod is the static pod that tests it.
+const (
+	RuntimeUpgrade = State + "/runtime.json"
+	TrialPod       = Manifests + "/muster-trial.yaml"
+)
+
 // ProbePod is the probe pod's manifest, and ProbeRequest holds the agent's request to
 // muster-probe.service.
 const (

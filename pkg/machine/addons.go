@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/addons"
@@ -27,7 +28,8 @@ type addOns struct {
 func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report func([]member.AddonStatus, error)) error {
 	a.spec.Artifacts = a.kubernetes.Cluster.Spec.Artifacts // mirrors are in no revision
 	a.spec.Proxy, a.spec.Trust = a.kubernetes.Cluster.Spec.Proxy, a.kubernetes.Cluster.Spec.Trust
-	todo := append(turns(a.spec, a.kubernetes.Cluster.Lock, a.list), policyTurns(a.spec)...)
+	pins := slices.Concat(a.kubernetes.Cluster.Runtime, a.kubernetes.Cluster.Lock) // the first match wins
+	todo := append(turns(a.spec, pins, a.list), policyTurns(a.spec)...)
 	return runTurns(ctx, todo, report, func(ctx context.Context, t turn, report reportAddons) error {
 		k := addons.Keeper{
 			List: t.list, Revision: a.revision, Fetch: t.fetch, Inst: self.Inst, First: first, Now: time.Now,

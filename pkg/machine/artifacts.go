@@ -30,6 +30,7 @@ type artifacts struct {
 	*artifact.Store                                      // of Kubernetes, and archives of images
 	agents          *artifact.Store                      // programs of the agent
 	versions        *artifact.Store                      // of Kubernetes, for upgrades
+	runtime         *artifact.Store                      // the same cache as Store, without the coordination of booting servers
 	sources         []func(sum string) (*os.File, error) // of what other servers may fetch here
 	pinned          map[string]bool                      // the sha256 of every file that the enrolment port may send
 	joining         bool
@@ -47,6 +48,7 @@ func newArtifacts(c cluster.Cluster, log *slog.Logger) *artifacts {
 		return &artifact.Store{Dir: dir, Baked: ownPrefix().BakedArtifacts(), Arch: runtime.GOARCH, Peers: a.peers, Free: host.Free, Now: time.Now, Log: log, HTTP: mirrors}
 	}
 	a.Store, a.agents, a.versions = in(layout.Artifacts), in(layout.Agents), in(layout.Versions)
+	a.runtime = in(layout.Artifacts)
 	a.sources = append(a.sources, a.Store.Open, a.agents.Open, a.versions.Open)
 	a.pinned = map[string]bool{}
 	for _, p := range c.Lock {

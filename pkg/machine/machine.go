@@ -76,7 +76,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Kubernetes:   k,
 		Authority:    k,
 		Certificates: certificates,
-		Upkeep:       newUpkeep(k.Kubeadm, certificates, host.Host, have, saved, boot),
+		Upkeep:       withRuntime(newUpkeep(k.Kubeadm, certificates, host.Host, have, saved, boot), host.Host, have, revised.all),
 		Encryption:   k,
 		Doctor:       &ownDoctor{revised: revised, units: units},
 		TPM:          &tpmUnit{Challenger: tpm.NewChallenger(), units: units},

@@ -47,6 +47,8 @@ type Status struct {
 	Assigning *AssigningStatus `json:"assigning,omitempty"`
 	// Upkeep is which Kubernetes it runs, and what it has to do in its turn.
 	Upkeep UpkeepStatus `json:"upkeep,omitzero"`
+	// Runtime lists the versions of its container runtime and pod network.
+	Runtime []Component `json:"runtime,omitempty"`
 	// Snapshots are those of etcd that it keeps.
 	Snapshots SnapshotStatus `json:"snapshots,omitzero"`
 	// Etcd is how far its etcd is on the way back after a loss of its data; a sentence.

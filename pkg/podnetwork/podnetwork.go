@@ -121,8 +121,8 @@ func pinned(i cluster.Image, lock []cluster.Pin) string {
 		if sum == "" {
 			sum = p.ARM64.SHA256
 		}
-		if p.Name == i.Pin && p.Version == i.Tag && sum != "" {
-			return i.String() + "@sha256:" + sum
+		if image, _ := p.Image(); p.Name == i.Pin && p.Version == image.Tag && sum != "" {
+			return image.String() + "@sha256:" + sum
 		}
 	}
 	return i.String()

@@ -35,7 +35,7 @@ type Files map[string][]byte
 
 // copied are named one by one: a file that is added later stays out until somebody has read it.
 var copied = []string{
-	layout.Journal, layout.Device, layout.Members, layout.Marks, layout.Upgrade, layout.KubernetesUpgrade, layout.Turn, layout.Revoked, layout.Buried,
+	layout.Journal, layout.Device, layout.Members, layout.Marks, layout.Upgrade, layout.KubernetesUpgrade, layout.RuntimeUpgrade, layout.Turn, layout.Revoked, layout.Buried,
 	layout.DirectoryPlan, layout.AnnouncePlan, layout.LinkPlan, layout.NetworkState, layout.FirewallState, layout.HostsPlan, "/etc/os-release", "/proc/version", "/proc/meminfo",
 }
 

@@ -84,7 +84,7 @@ func (o *operator) order(next images.Next) (said string) {
 	}
 	var lock cluster.Lock
 	for _, a := range spec.Wanted() {
-		// Of containerd and the like no revision has the pins.
+		// The servers run these versions of containerd and the like, so their digests are not used.
 		pin := cluster.Pin{Name: a.Name, Version: a.Version, URLs: a.URLs, AMD64: cluster.Digest{SHA256: cmp.Or(spec.Agent.SHA256["amd64"], strings.Repeat("1", 64)), Size: 1}}
 		if file := files[a.Name]; file != "" {
 			data, err := os.ReadFile(file)

@@ -73,6 +73,10 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	if p, old := &is.Spec.Network.NetworkPolicy, was.Spec.Network.NetworkPolicy; p.Enforce && p.Image == "" && old.HasDefaultImage() { // likewise
 		p.Image = old.Image
 	}
+	runtimeSteps, err := a.planner.planRuntime(ctx, was, &is)
+	if err != nil {
+		return Revision{}, err
+	}
 	rows, err := db.Members(ctx)
 	if err != nil {
 		return Revision{}, err
@@ -117,6 +121,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	if r.Is == r.Was {
 		return r, nil
 	}
+	r.Next = append(r.Next, runtimeSteps...)
 	r.Next = append(r.Next, firewallWarnings(was.Spec, is.Spec, func() []member.Status { return a.planner.servers(ctx) })...)
 	r.Next = append(r.Next, agentUpgradeSteps(was.Spec.Agent, is.Spec.Agent, func() []member.Status { return a.planner.servers(ctx) })...)
 	r.Next = append(r.Next, drain.Warnings(ctx, a.planner.kubernetes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)

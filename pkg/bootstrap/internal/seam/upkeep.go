@@ -23,6 +23,8 @@ type Upkeep struct {
 	Disk      DiskSpace // nil disables disk space checks
 
 	Defragmenter Defragmenter
+
+	Runtime, PodNetwork RuntimeUpgrader // nil disables their upgrades
 }
 
 // DiskSpace checks the free space on this server's file systems.

@@ -68,5 +68,6 @@ func New(s *session.Session, d Deps) Components {
 			&reboot{Session: s, status: status, system: host.System},
 		},
 	}
+	c.Scheduler.Tasks = withRuntime(c.Scheduler.Tasks, status, host)
 	return c
 }

@@ -36,13 +36,21 @@ func (k Kubelet) Name() (string, error) {
 	return node, err
 }
 
+// API returns a client with the kubelet's credentials, and the node's name.
+func (k Kubelet) API() (*kubeapi.API, string, error) {
+	access, node, err := k.load()
+	if err != nil {
+		return nil, "", err
+	}
+	return access.API(), node, nil
+}
+
 // Full compares the node's pods that have not terminated with its allocatable pods.
 func (k Kubelet) Full(ctx context.Context) (bool, error) {
-	access, name, err := k.load()
+	api, name, err := k.API()
 	if err != nil {
 		return false, err
 	}
-	api := access.API()
 	var node struct {
 		Status struct{ Allocatable struct{ Pods string } }
 	}

@@ -41,8 +41,14 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	}
 	for _, s := range servers {
 		if s.Upkeep.State == member.UpkeepRolledBack {
-			what := cmp.Or(map[member.Task]string{member.TaskRuntime: "a runtime upgrade", member.TaskConfigure: "a configuration change"}[s.Upkeep.Task], "the upgrade to Kubernetes "+s.Upkeep.Ordered)
-			fmt.Fprintf(w, "WARNING: %s rolled back %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, what)
+			what := "rolled back the upgrade to Kubernetes " + s.Upkeep.Ordered
+			switch s.Upkeep.Task {
+			case member.TaskRuntime:
+				what = "rolled back a runtime upgrade"
+			case member.TaskConfigure:
+				what = "rolled back a configuration change"
+			}
+			fmt.Fprintf(w, "WARNING: %s %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, what)
 		}
 	}
 	if !caEnd.IsZero() {

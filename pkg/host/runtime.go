@@ -150,7 +150,7 @@ func (r *Runtime) Upgrade(ctx context.Context, progress func(string)) error {
 	if state.Attempts > 0 {
 		progress("resuming: waiting for a trial pod to start with the previous runtime")
 		if err := r.Trial.Run(ctx); err != nil {
-			return err
+			return fmt.Errorf("waiting for the previous runtime to work before resuming: %w", err)
 		}
 	}
 	pins := r.pending(ctx)

@@ -136,7 +136,7 @@ func (h *Host) keepFormer(file string) error {
 }
 
 // activateRuntime makes renamed files durable, and restarts containerd if it is one of them. Containers
-// keep running, and the other programs are executed anew for each operation.
+// keep running, and the other programs are started for each operation.
 func (h *Host) activateRuntime(ctx context.Context, files []string) error {
 	if err := h.syncRuntimeDirs(); err != nil || !slices.Contains(files, h.Prefix.Bin()+"/containerd") {
 		return err

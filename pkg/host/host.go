@@ -112,7 +112,7 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 			if err != nil {
 				return err
 			}
-			return h.startContainerd(ctx, sandbox)
+			return h.startContainerd(ctx, h.usableSandbox(ctx, sandbox))
 		}},
 		{"images", func(ctx context.Context) error {
 			return h.importMissing(ctx, images, after(now.Artefacts, func(f member.Fetching) {

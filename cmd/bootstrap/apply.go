@@ -31,14 +31,15 @@ applied.
 With --yes, FILE becomes the next revision. Each server saves the revision, and restarts its
 agent if the change affects that server. bootstrap status shows which servers are still on an
 older revision, and why. Kubernetes and the routers are not affected, unless the output reports
-that servers will be removed or upgraded.
+that servers will be removed, upgraded or reconfigured.
 
 To avoid overwriting a concurrent change, do a dry run first, then set --revision to the
 revision number shown in its output.
 
-Without --yes, this is a dry run.
+Without --yes, this is a dry run. It also shows manual changes to the manifests, the kubelet
+configuration and kubeadm's ConfigMaps. A configuration change or --reconfigure overwrites them.
 
-Usage: bootstrap apply -f FILE|- [--revision N] [--yes] [-o text|json]
+Usage: bootstrap apply -f FILE|- [--revision N] [--reconfigure] [--yes] [-o text|json]
 
 Examples:
   bootstrap apply -f cluster.yaml               # preview the changes
@@ -77,8 +78,9 @@ func handleApply(mux *http.ServeMux, server *bootstrap.Server) {
 // applyOptions are the flags of the command.
 type applyOptions struct {
 	request
-	file     string
-	revision int64
+	file        string
+	revision    int64
+	reconfigure bool
 }
 
 var applyCommand = cli.Command{
@@ -88,6 +90,7 @@ var applyCommand = cli.Command{
 		var o applyOptions
 		o.flags(set)
 		set.StringVar(&o.file, "f", "", "the cluster `file`, or - for standard input")
+		set.BoolVar(&o.reconfigure, "reconfigure", false, "roll out the configuration even if it is unchanged, to overwrite drift or retry")
 		set.Int64Var(&o.revision, "revision", -1, "apply only if this `revision` is still the latest")
 		set.String("o", "text", "the output `format`: text or json")
 		return o.run
@@ -106,6 +109,9 @@ func (o *applyOptions) run(ctx context.Context, s cli.Streams, _ []string) error
 	var err error
 	if act.Spec, err = readShared(s.In, o.file); err != nil {
 		return err
+	}
+	if o.reconfigure {
+		act.Spec += "configurationRevision: 1\n" // the agent assigns the number
 	}
 	reply, err := askAnswer[applyAct, revisionReply](ctx, o.socket, "apply", o.yes, act)
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 const exitRolledBack = 3
 
 var applyCommand = cli.Command{
-	Name: "apply", Args: "[-f FILE] [--lock FILE] [--on SERVER] [--dry-run | --yes] [--revision N] [--no-wait] [-o text|json]",
+	Name: "apply", Args: "[-f FILE] [--lock FILE] [--on SERVER] [--dry-run | --yes] [--revision N] [--reconfigure] [--no-wait] [-o text|json]",
 	Summary: "apply the cluster file to the running cluster, and follow the rollout",
 	Help: `Sends the cluster file, its lock file and the files that it references to a control plane
 over SSH. The cluster secret is not sent. The command shows the changes, asks for
@@ -46,6 +46,7 @@ Exit codes: 0 success, 1 declined or not finished, 3 the change was rolled back,
 		set.BoolVar(&o.yes, "yes", false, "apply without asking")
 		set.BoolVar(&o.dryRun, "dry-run", false, "only show the changes")
 		set.BoolVar(&o.noWait, "no-wait", false, "do not follow the rollout")
+		set.BoolVar(&o.reconfigure, "reconfigure", false, "roll out the configuration even if it is unchanged, to overwrite drift or retry")
 		set.Int64Var(&o.revision, "revision", -1, "apply only if this `revision` is still the latest")
 		cli.DurationVar(set, &o.timeout, "timeout", 0, "stop following the rollout after this `time`")
 		return o.run
@@ -56,6 +57,7 @@ type applyOptions struct {
 	conn                *connection
 	lock                *string
 	yes, dryRun, noWait bool
+	reconfigure         bool
 	revision            int64
 	timeout             time.Duration
 }
@@ -108,7 +110,7 @@ func (o *applyOptions) run(ctx context.Context, s cli.Streams, _ []string) error
 // submit shows the dry run, and saves the revision once it is confirmed.
 func (o *applyOptions) submit(ctx context.Context, s cli.Streams, session *remote.Session, file string) (applyReply, error) {
 	fmt.Fprintf(s.Err, "Comparing with the running cluster on %s...\n", session.Name)
-	preview, err := callApply(ctx, session, "-f", file, "--revision", strconv.FormatInt(o.revision, 10))
+	preview, err := o.call(ctx, session, "-f", file, "--revision", strconv.FormatInt(o.revision, 10))
 	if preview.fields != nil {
 		preview.write(s.Out)
 	}
@@ -121,7 +123,7 @@ func (o *applyOptions) submit(ctx context.Context, s cli.Streams, session *remot
 	case !o.yes && !confirm(ctx, s, "Apply these changes?"):
 		return preview, errors.New("cancelled; nothing was changed")
 	}
-	saved, err := callApply(ctx, session, "-f", file, "--revision", strconv.FormatUint(preview.Was, 10), "--yes")
+	saved, err := o.call(ctx, session, "-f", file, "--revision", strconv.FormatUint(preview.Was, 10), "--yes")
 	if errors.Is(err, remote.ErrLost) || err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("%w; the revision may have been saved, so run userdata apply again to check", err)
 	} else if err == nil {
@@ -130,8 +132,11 @@ func (o *applyOptions) submit(ctx context.Context, s cli.Streams, session *remot
 	return saved, err
 }
 
-// callApply returns both a reply and an error if the changes are refused.
-func callApply(ctx context.Context, session *remote.Session, args ...string) (applyReply, error) {
+// call returns both a reply and an error if the changes are refused.
+func (o *applyOptions) call(ctx context.Context, session *remote.Session, args ...string) (applyReply, error) {
+	if o.reconfigure { // earlier agents do not have the flag
+		args = append(args, "--reconfigure")
+	}
 	reply := applyReply{}
 	out, err := session.Bootstrap(ctx, nil, append([]string{"apply", "-o", "json"}, args...)...)
 	if err = cmp.Or(err, decodeReply(out, &reply), decodeReply(out, &reply.fields)); err == nil && reply.fields == nil {

@@ -57,6 +57,7 @@ type UpkeepRequest struct {
 	Text   string        `json:"text,omitempty"`
 	Failed bool          `json:"failed,omitempty"`
 	Turn   TurnRequest   `json:"turn,omitzero"`
+	Drift  DriftRequest  `json:"drift,omitzero"`
 	Drain  *DrainRequest `json:"drain,omitempty"` // evict
 }
 
@@ -85,6 +86,7 @@ type UpkeepReply struct {
 	CA    []byte     `json:"ca,omitempty"`   // PEM
 	Edits []string   `json:"edits,omitempty"`
 	Turn  TurnReply  `json:"turn,omitzero"`
+	Drift DriftReply `json:"drift,omitzero"`
 	Drain DrainReply `json:"drain,omitzero"` // evict
 }
 

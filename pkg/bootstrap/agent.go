@@ -120,7 +120,7 @@ func New(m Machine) *Agent {
 
 	a.kubeProbes = kubeprobes.New(s, kubeprobes.Deps{Host: m.KubeHost, Services: k, Prober: func() kubeprobes.Prober { return a.prober }})
 	a.prober = probes.New(s, probes.Deps{Host: m.Probes, Sources: []probes.Source{a.kubeProbes}, Kubelet: a.kubeProbes.Kubelet, Leaving: func() bool { return m.Journal.Done(StepLeaving) }})
-	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Ledger: m.Authority, Disk: host.Disk, Verify: a.prober.Verify})
+	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Configuration: host.Reconfigurer, Ledger: m.Authority, Disk: host.Disk, Verify: a.prober.Verify})
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
 		Turns: host.Turns,

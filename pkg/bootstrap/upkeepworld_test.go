@@ -11,6 +11,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
@@ -35,6 +36,9 @@ type upkept struct {
 	members          []member.Record
 	divergent        []string
 	snapshots        []member.Snapshot
+	configuration    plan.Reconfiguration
+	configured       cluster.Kubernetes
+	published        int // on cp1, for the cluster
 	large            *largeDatabase
 }
 
@@ -43,7 +47,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Runtime: fakeRuntime{f}, Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Defragmenter: &s.database}
+	return Upkeep{Runtime: fakeRuntime{f}, Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Reconfigurer: fakeReconfigurer{f}, Defragmenter: &s.database}
 }
 
 func (f fakeUpkeep) get() upkept {

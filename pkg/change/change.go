@@ -64,6 +64,11 @@ func Worst(changes []Change) Effect {
 	return worst
 }
 
+// Reconfigures reports whether any of the changes restarts Kubernetes components.
+func Reconfigures(changes []Change) bool {
+	return slices.ContainsFunc(changes, func(c Change) bool { return c.Why == restartsControlPlanes || c.Why == restartsNodes })
+}
+
 func rank(e Effect) int { return slices.Index([]Effect{"", Apply, NewServers, NewCluster}, e) }
 
 // titles of the effects, in the order in which they are told.
@@ -105,7 +110,6 @@ func orNothing(value string) string {
 
 type differ struct {
 	changes []Change
-	toggles bool // an audit policy comes or goes
 	orders  bool // another version of Kubernetes is an order
 }
 
@@ -147,10 +151,6 @@ func (d *differ) value(path, field string, was, is side) {
 // list compares lists of structs element by element.
 func (d *differ) list(path, field string, was, is side) {
 	before, after := byName(was.v), byName(is.v)
-	if field == "spec.kubernetes.audit.policy.rules[]" {
-		d.toggles = (was.v.Len() == 0) != (is.v.Len() == 0)
-		defer func() { d.toggles = false }()
-	}
 	shownBefore, shownAfter := byName(was.shown), byName(is.shown)
 	nothing := side{reflect.Zero(was.v.Type().Elem()), reflect.Zero(was.v.Type().Elem())}
 	for _, name := range before.order {
@@ -182,8 +182,8 @@ func (d *differ) add(path, field string, was, is side) {
 	if d.orders && field == "spec.kubernetes.version" {
 		r = ordered
 	}
-	if d.toggles || field == "spec.kubernetes.oidc.issuer" && (was.v.IsZero() || is.v.IsZero()) {
-		r = firstOrNone
+	if field == "spec.kubernetes.oidc.issuer" && (was.v.IsZero() || is.v.IsZero()) {
+		r.why = restartsControlPlanes // a flag comes or goes
 	}
 	d.changes = append(d.changes, Change{Path: path, Old: text(was.shown), New: text(is.shown), Effect: r.effect, Why: r.why})
 }

@@ -88,7 +88,7 @@ func TestBetween(t *testing.T) {
 		{"a default written out", "kubernetes: {version: v1.37.0}", "kubernetes: {version: v1.37.0, dnsDomain: cluster.local}", nil, ""},
 		{"a word", "expect: 2", "expect: 1", []Change{{Path: "spec.servers.expect", Old: "2", New: "1", Effect: NewCluster}}, NewCluster},
 		{"a list", "[10.99.14.9, 10.99.14.11]", "[10.99.14.9]", []Change{{Path: "spec.discovery[0].static", Old: "[10.99.14.9, 10.99.14.11]", New: "[10.99.14.9]", Effect: Apply}}, Apply},
-		{"a mapping that is passed on", "v1.37.0}", "v1.37.0, kubelet: {maxPods: 200}}", []Change{{Path: "spec.kubernetes.kubelet", New: "{maxPods: 200}", Effect: NewCluster}}, NewCluster},
+		{"a mapping that is passed on", "v1.37.0}", "v1.37.0, kubelet: {maxPods: 200}}", []Change{{Path: "spec.kubernetes.kubelet", New: "{maxPods: 200}", Effect: Apply}}, Apply},
 		{"an element by its name", "hostname: w1, addresses", "hostname: w2, addresses", []Change{{Path: "spec.static[two].hostname", Old: "w1", New: "w2", Effect: NewServers}}, NewServers},
 		{"an element that goes", "    - {match: {hostname: w1}, id: two, hostname: w1, addresses: [{address: 10.99.14.11/31, gateway: 10.99.14.10}]}\n", "", []Change{
 			{Path: "spec.static[two]", Old: "{match: {hostname: w1}, id: two, hostname: w1, addresses: [{address: 10.99.14.11/31, gateway: 10.99.14.10}]}", Effect: Apply},

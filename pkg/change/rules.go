@@ -23,19 +23,16 @@ var rules = table([]group{
 	{NewServers, "set on each server by `bootstrap rotate`", `acceptSecret`},
 	{NewCluster, "embedded in certificates, kubeconfigs and the cluster state",
 		`spec.kubernetes.endpoint.address spec.kubernetes.endpoint.external spec.kubernetes.endpoint.local spec.kubernetes.podSubnets spec.kubernetes.serviceSubnets spec.kubernetes.dnsDomain`},
-	{NewCluster, "stored in the cluster by kubeadm and read by joining servers; edit the kubelet-config or kube-proxy ConfigMap in kube-system",
-		`spec.kubernetes.kubelet spec.kubernetes.kubeProxy`},
 	{NewCluster, "a node keeps the pod range that it was allocated when it joined", `spec.kubernetes.nodePrefixLength.*`},
 	{NewCluster, "used only by kubeadm init", `spec.kubernetes.skipPhases`},
 	{NewCluster, "pods would lose connectivity: their addresses and routes belong to the current pod network", `spec.network.podNetwork spec.network.podEncryption`},
 	{NewCluster, "the servers' addresses are stored in certificates, etcd and the directory", `spec.network.nodeAddress`},
-	{NewCluster, "stored in the cluster by kubeadm and read by joining control planes; see docs/kubeadm.md to change it manually",
-		`spec.kubernetes.imageRepository spec.kubernetes.featureGates spec.kubernetes.apiServer.* spec.kubernetes.controllerManager.*
-		spec.kubernetes.scheduler.* spec.kubernetes.etcd.* spec.kubernetes.audit.log spec.kubernetes.audit.maxAge spec.kubernetes.audit.maxBackups spec.kubernetes.audit.maxSize`},
+	{Apply, restartsNodes, `spec.kubernetes.kubelet spec.kubernetes.kubeProxy spec.kubernetes.featureGates configurationRevision`},
+	{Apply, restartsControlPlanes,
+		`spec.kubernetes.imageRepository spec.kubernetes.apiServer.* spec.kubernetes.controllerManager.*
+		spec.kubernetes.scheduler.* spec.kubernetes.etcd.* spec.kubernetes.audit.*`},
 	{Apply, "control planes add new names to their API server certificates, one at a time; removed names stay in the certificates", `spec.kubernetes.certSANs`},
 	{Apply, "written to a file on each control plane; the API server reloads the file within a minute", `spec.kubernetes.oidc.*`},
-	{Apply, "written to a file that the API server reads at startup: run `crictl stop $(crictl ps -q --name kube-apiserver)` on one control plane at a time",
-		`spec.kubernetes.audit.policy.*`},
 	{NewCluster, "all servers must use the same ports at the same time, and the directory's port is stored in the address of each replica",
 		`spec.ports.gossip spec.ports.agents spec.ports.enrolment spec.ports.directory spec.ports.link`},
 
@@ -116,9 +113,11 @@ func ruleOf(field string) (r rule, known bool) {
 	return r, known
 }
 
-// firstOrNone is what it means to add an OIDC provider or an audit policy to a cluster
-// without one, or to remove it: API servers start with its file, or without.
-var firstOrNone = rules["spec.kubernetes.imageRepository"]
+// The effects of a reconfiguration.
+const (
+	restartsControlPlanes = "the affected components restart on one control plane at a time, and are rolled back if they fail"
+	restartsNodes         = "the affected components restart node by node, and are rolled back if they fail"
+)
 
 // ordered is what another version of Kubernetes means where the pins of its programs are given.
 var ordered = rule{Apply, "all servers download the new version and are then upgraded one at a time, control planes first"}

@@ -47,6 +47,9 @@ type Cluster struct {
 	// cluster. Must not be set in the cluster file that you write. `bootstrap apply` copies this list
 	// from the lock file once it differs from what the servers run.
 	Runtime []Pin `yaml:"runtime,omitempty"`
+	// ConfigurationRevision is the latest spec revision that reconfigured the Kubernetes components.
+	// Must not be set in the cluster file that you write. `bootstrap apply` sets it.
+	ConfigurationRevision int `yaml:"configurationRevision,omitempty"`
 }
 
 // Metadata identifies the cluster.

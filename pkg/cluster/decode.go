@@ -68,6 +68,7 @@ func parse(name string, data []byte, server bool, beside Beside) (Cluster, []Pro
 		v.uuids()
 		v.validate(server)
 		v.locked(server, beside.Lock != nil || beside.noLock)
+		v.configurationRevision(server || beside.noLock && beside.Read == nil)
 		v.programs(server || beside.noLock && beside.Read == nil)
 		v.runtime(d.stored, beside.noLock && beside.Lock != nil)
 		v.addons(beside.Read)
@@ -331,7 +332,7 @@ func (d *decoder) free(n *yaml.Node, path string, v reflect.Value) {
 }
 
 // ofServers are the keys that only the copy on a server has.
-var ofServers = map[string]bool{"secret": true, "acceptSecret": true, "apiToken": true, "lock": true, "programs": true, "runtime": true}
+var ofServers = map[string]bool{"secret": true, "acceptSecret": true, "apiToken": true, "lock": true, "programs": true, "runtime": true, "configurationRevision": true}
 
 // keysOf lists the keys of a struct type in their order.
 func keysOf(t reflect.Type) []string {

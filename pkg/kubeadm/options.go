@@ -51,6 +51,9 @@ func (k *Kubeadm) Revise() error {
 		return err
 	}
 	for _, name := range config.APIServerFileNames {
+		if name != config.AuthenticationFile && k.Cluster.ConfigurationRevision != 0 {
+			continue // the Reconfigurer restarts the API server with it, and can roll it back
+		}
 		now, there := has[name]
 		if next := files[name]; !there || next == nil || string(next) == now {
 			continue
@@ -103,7 +106,7 @@ func (k *Kubeadm) checkVolumes() error {
 		cluster.Component
 	}{{"apiServer", o.APIServer}, {"controllerManager", o.ControllerManager}, {"scheduler", o.Scheduler}} {
 		for _, v := range c.ExtraVolumes {
-			if v.PathType != "File" && v.PathType != "Directory" && v.PathType != "Socket" {
+			if v.PathType != "File" && v.PathType != "Directory" && v.PathType != "Socket" || hiddenFromAgent.MatchString(v.HostPath) {
 				continue
 			}
 			if _, err := os.Stat(k.path(v.HostPath)); errors.Is(err, fs.ErrNotExist) {

@@ -16,7 +16,7 @@ import (
 // trialCheckTimeout bounds one check of API server or node.
 const trialCheckTimeout = 10 * time.Second
 
-// trial decides whether a component works, by a check every second.
+// trial decides whether a component works, by a check every second. A fatal error ends it at once.
 //
 // An inconclusive check says nothing about the component: it neither restarts steady nor uses
 // up within. When such checks have taken busyTimeout, the trial fails, because an API server that
@@ -55,6 +55,8 @@ func (t trial) run(ctx context.Context) error {
 			}
 			spent, throttled = spent+took, false
 		case ctx.Err() != nil:
+		case errors.As(err, new(fatal)):
+			return err
 		case t.inconclusive(err):
 			unanswered, throttled = unanswered+took, throttled || kubeapi.HasCode(err, http.StatusTooManyRequests)
 		default:

@@ -39,6 +39,10 @@ const (
 	RestoreWork = "/var/lib/muster/restore"
 	// SnapshotWork holds one in plain, while it is saved or tested.
 	SnapshotWork = Snapshots + "/work"
+	// Configuration is the last reconfiguration of Kubernetes on this server.
+	Configuration = "/var/lib/muster/configuration.json"
+	// KubeletReallocate makes kubelet.service remove the CPU and memory managers' checkpoints.
+	KubeletReallocate = "/run/muster/reallocate"
 	// KubernetesUpgrade is the last upgrade of Kubernetes on this server.
 	KubernetesUpgrade = "/var/lib/muster/kubernetes.json"
 	// Agents are programs of the agent, by sha256 too: what is pinned and what runs.

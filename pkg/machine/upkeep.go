@@ -20,10 +20,11 @@ import (
 )
 
 func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artifacts, saved snapshots, boot string) bootstrap.Upkeep {
+	upgrades := &kubeadm.Upgrades{Kubeadm: k, Prefix: h.Prefix, Containers: certificates.Containers, Run: host.Run, Now: time.Now}
 	return bootstrap.Upkeep{
 		Turns:     turnFile(layout.Turn),
 		Programs:  host.Versions{Host: h, Files: have.versions},
-		Upgrades:  &kubeadm.Upgrades{Kubeadm: k, Prefix: h.Prefix, Containers: certificates.Containers, Run: host.Run, Now: time.Now},
+		Upgrades:  upgrades,
 		System:    system{boot, k.Units},
 		CAs:       kubeadm.CARenewal{Kubeadm: k, Certificates: certificates},
 		Etcd:      kubeadm.EtcdData{Kubeadm: k},
@@ -31,6 +32,7 @@ func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.H
 		Restorer:  newRestorer(k),
 		Disk:      system{},
 
+		Reconfigurer: &kubeadm.Reconfigurer{Upgrades: upgrades, Halt: containers().Halt, Pull: containers().EnsureImage},
 		Defragmenter: kubeadm.EtcdDefragmenter{Kubeadm: k, Containers: certificates.Containers},
 	}
 }

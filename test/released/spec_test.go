@@ -80,7 +80,9 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 		if err := cluster.Err(problems); err != nil {
 			t.Fatal(err)
 		}
-		spec, err := cluster.MarshalSpec(cluster.Shared(c))
+		revision := cluster.Shared(c)
+		revision.ConfigurationRevision = 1
+		spec, err := cluster.MarshalSpec(revision)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -32,6 +32,7 @@ type Revision struct {
 	Refused string          `json:"refused,omitempty"` // why a running cluster cannot accept the file
 	Next    []string        `json:"next,omitempty"`    // notes and next steps for the operator
 	Upgrade *UpgradeOrder   `json:"upgrade,omitempty"` // the Kubernetes upgrade that it starts, if any
+	Drift   []agent.Drift   `json:"drift,omitempty"`   // manual changes on the servers
 }
 
 // Applier serves bootstrap apply.
@@ -86,7 +87,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		return Revision{}, err
 	}
 	is.Programs = ProgramsFor(was, is, running.Version, a.Cluster.LockedPrograms())
-	r := revise(now.Revision, was, is)
+	r := reviseConfiguration(now.Revision, highest+1, was, &is)
 	r.Next = membership.ResizeOutcome(rows, is.Spec.Servers.ControlPlanes, a.Fence.Decree().Leader.CAHash)
 	if r.Refused == "" {
 		if r.Refused, err = a.checkPools(ctx, was.Spec.Network, is.Spec.Network); err != nil {
@@ -110,6 +111,11 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		var next []string
 		r.Upgrade, r.Refused, next = a.planner.plan(ctx, was, is, running, rows)
 		r.Next = append(r.Next, next...)
+	}
+	if r.Refused == "" && (!yes || is.ConfigurationRevision != was.ConfigurationRevision) {
+		if err := a.planReconfiguration(ctx, &r, was, is, rows); err != nil {
+			return r, err
+		}
 	}
 	if r.Refused != "" {
 		r.Is = r.Was

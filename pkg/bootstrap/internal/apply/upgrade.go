@@ -81,8 +81,12 @@ func (p upgradePlanner) plan(ctx context.Context, was, is cluster.Cluster, runni
 	if len(was.ProgramsOf(version)) > 0 && was.Spec.Kubernetes.Version == version {
 		return nil, "", nil // requested earlier, and in progress
 	}
-	servers := p.servers(ctx)
-	refused = cmp.Or(plan.UpgradeProblem(running.Version, version), unpinned(is), strings.Join(plan.GoneArguments(running.Arguments(), version), "; "), differentAgents(servers, was.Spec.Agent.SHA256), laggingAPIServer(servers, version))
+	servers, arguments := p.servers(ctx), running.Arguments()
+	reconfigures := is.ConfigurationRevision != was.ConfigurationRevision
+	if reconfigures {
+		arguments = argumentsOf(is.Spec.Kubernetes)
+	}
+	refused = cmp.Or(plan.UpgradeProblem(running.Version, version), unpinned(is), strings.Join(plan.GoneArguments(arguments, version), "; "), differentAgents(servers, was.Spec.Agent.SHA256), laggingAPIServer(servers, version))
 	if refused != "" {
 		return nil, refused, nil
 	}
@@ -100,7 +104,21 @@ func (p upgradePlanner) plan(ctx context.Context, was, is cluster.Cluster, runni
 	if why := turns.Closed(is.Spec.Upkeep, p.Now()); why != "" {
 		next = append(next, "The upgrade will not start yet: "+why+".")
 	}
-	return o, "", slices.Concat(next, p.manualEdits(ctx, rows), p.deprecatedAPIs(ctx, rows, version))
+	if !reconfigures { // otherwise the drift check lists what is overwritten
+		next = append(next, p.manualEdits(ctx, rows)...)
+	}
+	return o, "", append(next, p.deprecatedAPIs(ctx, rows, version)...)
+}
+
+// argumentsOf lists the extra arguments of the control plane components.
+func argumentsOf(k cluster.Kubernetes) (all []plan.Argument) {
+	components := []string{"etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"}
+	for i, args := range [][]cluster.ExtraArg{k.Etcd.ExtraArgs, k.APIServer.ExtraArgs, k.ControllerManager.ExtraArgs, k.Scheduler.ExtraArgs} {
+		for _, a := range args {
+			all = append(all, plan.Argument{Component: components[i], Name: a.Name})
+		}
+	}
+	return all
 }
 
 // laggingAPIServer reports a control plane that an unfinished upgrade has left too far behind version.

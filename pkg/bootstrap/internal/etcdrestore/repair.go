@@ -86,7 +86,7 @@ func (r *EtcdRepair) Diverged(ctx context.Context) bool {
 func (r *EtcdRepair) discard(ctx context.Context, deep bool) error {
 	why := r.differs(ctx, deep)
 	u := r.Board.Read().Upkeep
-	upgrading := u.State == member.UpkeepRunning && u.Task == member.TaskUpgrade
+	upgrading := u.State == member.UpkeepRunning && u.Task.IsRollout()
 	if why == "" || upgrading || r.differs(ctx, deep) == "" {
 		return nil
 	}

@@ -25,6 +25,7 @@ type Upkeep struct {
 	Defragmenter Defragmenter
 
 	Runtime, PodNetwork RuntimeUpgrader // nil disables their upgrades
+	Reconfigurer        Reconfigurer    // nil disables reconfiguration
 }
 
 // DiskSpace checks the free space on this server's file systems.

@@ -12,12 +12,13 @@ import (
 
 // Deps are the dependencies for granting and requesting turns.
 type Deps struct {
-	Kubernetes upkeepAPI
-	Etcd       etcdLister
-	Manifests  manifestEdits
-	Ledger     ledgerStore
-	Disk       seam.DiskSpace // nil disables disk space checks
-	Verify     VerifyFunc     // nil disables the wait for probes after a task
+	Kubernetes    upkeepAPI
+	Etcd          etcdLister
+	Manifests     manifestEdits
+	Configuration previewer // nil reports no drift
+	Ledger        ledgerStore
+	Disk          seam.DiskSpace // nil disables disk space checks
+	Verify        VerifyFunc     // nil disables the wait for probes after a task
 }
 
 // upkeepAPI holds the Kubernetes operations that a control plane performs for a server during its turn.
@@ -48,7 +49,7 @@ type Components struct {
 
 // New wires both sides.
 func New(s *session.Session, d Deps) Components {
-	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, coordinator: newCoordinator(s, d.Ledger)}
+	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, configuration: d.Configuration, coordinator: newCoordinator(s, d.Ledger)}
 	return Components{Service: server, Gate: &Gate{
 		session: s, service: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil), Probes: &ProbeGate{session: s, Probe: d.Verify},
 	}}

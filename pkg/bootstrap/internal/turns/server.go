@@ -15,13 +15,18 @@ import (
 // perform itself.
 type Service struct {
 	*session.Session
-	kubernetes  upkeepAPI
-	manifests   manifestEdits
-	coordinator *coordinator
+	kubernetes    upkeepAPI
+	manifests     manifestEdits
+	configuration previewer
+	coordinator   *coordinator
 }
 
 // Upkeep runs one step, which can affect only the caller's own node.
 func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepRequest) (reply agent.UpkeepReply, err error) {
+	if r.Step == agent.UpkeepDrift {
+		reply.Drift, err = s.drift(ctx, from, r.Drift)
+		return reply, err
+	}
 	if _, err := s.Directory.Open(); err != nil {
 		return reply, err
 	}

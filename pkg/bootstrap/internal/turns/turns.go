@@ -25,6 +25,7 @@ type Server struct {
 	ControlPlane bool
 	Unreachable  bool // in the last survey
 	Ready        bool
+	Revision     uint64 // of the spec
 	Upkeep       member.UpkeepStatus
 	Agent        member.AgentStatus
 	Hold         Hold          // zero unless the ledger lists it
@@ -37,7 +38,7 @@ func (s Server) Seen(st member.Status, elapsed time.Duration) Server {
 	was := s
 	s.Inst, s.Name, s.ControlPlane = st.Inst, st.Name, st.Role == member.ControlPlane
 	if s.Unreachable = st.Time.IsZero(); !s.Unreachable {
-		s.Ready, s.Upkeep, s.Agent = st.Phase == member.Ready, st.Upkeep, st.Agent
+		s.Ready, s.Upkeep, s.Agent, s.Revision = st.Phase == member.Ready, st.Upkeep, st.Agent, st.Spec.Revision
 	}
 	if s.For += elapsed; was.Inst == "" || s.condition() != was.condition() {
 		s.For = 0
@@ -98,6 +99,13 @@ func (s *Server) rolledBack() bool {
 	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack
 }
 
+func (s *Server) rolledBackChange() string {
+	if cmp.Or(s.Upkeep.Task, s.Hold.Task) == member.TaskConfigure {
+		return "a configuration change"
+	}
+	return "an upgrade"
+}
+
 // Released reports whether the server has confirmed that it no longer holds the turn in the ledger. An
 // agent that has just started reports no versions, and has not read its turn from disk yet.
 func (s *Server) Released() bool {
@@ -151,7 +159,7 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 		}
 		switch task := p.turn(); {
 		case p.rolledBack() && r.Task != member.TaskAgent: // a newer agent may be the remedy
-			return agent.TurnReply{Why: p.Name + " rolled back an upgrade, so upkeep is halted on all other servers (see bootstrap status)", Yield: true, Halted: true}
+			return agent.TurnReply{Why: p.Name + " rolled back " + p.rolledBackChange() + ", so upkeep is halted on all other servers (see bootstrap status)", Yield: true, Halted: true}
 		case p.Unreachable && p.For >= SkipAfter && !p.ControlPlane && (r.Task == member.TaskAgent || r.Task == member.TaskDefrag):
 			continue // these tasks move no pods, so a lost worker does not matter to them
 		case task != "":
@@ -253,7 +261,7 @@ func (r Request) obstacle(p *Server) obstacle {
 		return ignored
 	case p.Unreachable, !p.Ready:
 		return counts
-	case p.agentWaits(), p.Upkeep.Kubelet == "":
+	case p.agentWaits(), p.Upkeep.Kubelet == "", r.otherRevision(p), r.upgradesFirst(p):
 		return blocks
 	case r.Task != member.TaskUpgrade, p.Upkeep.Ordered == r.Ordered && p.Upkeep.State != member.UpkeepFetching:
 		return none
@@ -261,6 +269,18 @@ func (r Request) obstacle(p *Server) obstacle {
 		return counts
 	}
 	return blocks
+}
+
+// otherRevision reports whether a control plane has another spec than the requester. Its status then
+// says nothing about the requester's change: it may not have tried it yet, or have rolled it back.
+func (r Request) otherRevision(p *Server) bool {
+	return p.ControlPlane && p.Revision != r.Self.Revision && (r.Task == member.TaskConfigure || r.Task == member.TaskRuntime)
+}
+
+// upgradesFirst reports whether a reconfiguration must wait for a control plane's upgrade, which the new
+// configuration may depend on.
+func (r Request) upgradesFirst(p *Server) bool {
+	return p.ControlPlane && r.Task == member.TaskConfigure && (p.Upkeep.Task == member.TaskUpgrade || p.Upkeep.Task == member.TaskRuntime && !p.Upkeep.Deferred)
 }
 
 // describeObstacle explains why a server is an obstacle.
@@ -276,6 +296,10 @@ func (r Request) describeObstacle(p *Server) string {
 		return "waiting for the agent upgrade on " + p.Name
 	case p.Upkeep.Kubelet == "":
 		return "the agent on " + p.Name + " is not participating in upkeep yet; if it is from an earlier release, pin a newer agent"
+	case r.otherRevision(p):
+		return fmt.Sprintf("%s is on spec revision %d, and this server is on revision %d", p.Name, p.Revision, r.Self.Revision)
+	case r.upgradesFirst(p):
+		return fmt.Sprintf("waiting for the %s on %s", p.Upkeep.Task, p.Name)
 	}
 	return fmt.Sprintf("%s has not downloaded %s yet", p.Name, r.Ordered)
 }

@@ -58,11 +58,13 @@ func New(s *session.Session, d Deps) Components {
 		Snapshots:    &Snapshotter{Session: s, store: host.Snapshots, etcd: host.Etcd, quorum: d.Health, server: server, servers: d.Servers},
 		Encryption:   &EncryptionServer{Session: s, encryption: d.Encryption},
 	}
+	configure := &reconfiguration{Session: s, status: status, host: host.Reconfigurer, snapshots: c.Snapshots}
 	c.Scheduler = &Scheduler{
 		Session: s, turns: host.Turns, status: status, kubernetes: d.Health, server: server,
 		suspendIPs: d.SuspendIPs, yield: d.Yield, gate: d.Turns.Gate, drainer: drain.New(s, server),
 		Tasks: []Task{
-			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates},
+			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates, configure: configure},
+			configure,
 			c.CAs,
 			&defrag{Session: s, status: status, etcd: host.Etcd, defragmenter: host.Defragmenter},
 			&reboot{Session: s, status: status, system: host.System},

@@ -141,7 +141,7 @@ func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claime
 		}
 		return 0, nil
 	}
-	if s.drains(turn.Task) {
+	if s.drains(t) {
 		s.yield(ctx, true) // before the pods of Services with policy Local are evicted
 		switch state, err := s.drainer.Step(ctx, turn.Task); state {
 		case drain.Pending:
@@ -192,11 +192,30 @@ func spaceOf(t Task) turns.SpaceFunc {
 	return func(context.Context) (string, int64) { return layout.KubeletData, 0 }
 }
 
+func needsDrain(t Task) bool {
+	d, ok := t.(interface{ needsDrain() bool })
+	return ok && d.needsDrain()
+}
+
+// keepsServing reports whether the API server stays up during a task. Its addresses then stay too,
+// because moving them resets connections.
+func keepsServing(t Task) bool {
+	k, ok := t.(interface{ keepsServing() bool })
+	return ok && k.keepsServing()
+}
+
+// superseded reports whether the spec has replaced a goal. The turn must then end even if the probes
+// fail, because the next goal may be the fix.
+func superseded(t Task, goal string) bool {
+	s, ok := t.(interface{ superseded(goal string) bool })
+	return ok && s.superseded(goal)
+}
+
 // drains reports whether the node is drained before a task. Draining a control plane without workloads
 // for an upgrade would only move DNS, and the pods of a single-server cluster have nowhere to go.
-func (s *Scheduler) drains(t member.Task) bool {
+func (s *Scheduler) drains(t Task) bool {
 	carriesPods := !s.IsControlPlane() || s.Cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
-	return !s.server.Alone() && (t == member.TaskReboot || t == member.TaskUpgrade && carriesPods)
+	return !s.server.Alone() && (t.kind() == member.TaskReboot || (t.kind() == member.TaskUpgrade || needsDrain(t)) && carriesPods)
 }
 
 func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err error) {
@@ -225,12 +244,12 @@ func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err erro
 // finish executes a task, and releases the turn once this server is healthy again.
 func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release func()) error {
 	s.status.set(ctx, turn.Task, member.UpkeepRunning)
-	if s.IsControlPlane() || turn.Task == member.TaskReboot || turn.Task == member.TaskUpgrade {
+	if s.IsControlPlane() && !keepsServing(t) || turn.Task == member.TaskReboot || turn.Task == member.TaskUpgrade {
 		s.yield(ctx, true) // until the turn has ended
 	}
 	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
 	steps := []func(context.Context) error{s.healthy}
-	if turn.Verify && !failed { // a rollback halts the rollout anyway, and must be reported at once
+	if turn.Verify && !failed && !superseded(t, turn.Goal) { // a rollback halts the rollout anyway, and must be reported at once
 		steps = append(steps, func(ctx context.Context) error { return s.awaitProbes(ctx, outcome, turn.Exempt) })
 	}
 	for _, step := range append(steps, s.releaseTurn) {
@@ -247,7 +266,7 @@ func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release 
 // executeWithRetry retries until the task is done. Between attempts a control plane releases the join
 // turn, because it may be waiting for an etcd member whose repair needs that turn.
 func (s *Scheduler) executeWithRetry(ctx context.Context, t Task, goal string, release func()) (outcome string, failed bool, err error) {
-	if s.IsControlPlane() {
+	if s.IsControlPlane() && !keepsServing(t) {
 		defer s.suspendIPs(ctx)()
 	}
 	for {

@@ -23,6 +23,7 @@ type kubernetesUpgrade struct {
 	upgrades  seam.Upgrades
 	snapshots *Snapshotter
 	renewer   *CertificateRenewer
+	configure *reconfiguration
 	fetched   bool // never reset: a different version restarts the agent
 }
 
@@ -49,7 +50,9 @@ func (u *kubernetesUpgrade) due(ctx context.Context) (string, error) {
 	order, ordered := plan.UpgradeOf(u.Cluster)
 	last, err := u.upgrades.Last()
 	kubelet, apiServer, unknown := u.upgrades.Versions(ctx)
-	switch err = errors.Join(err, unknown); {
+	tried, pending, unread := u.configure.pending()
+	corrected := pending && tried.Revision != u.Cluster.ConfigurationRevision // the upgrade may work now
+	switch err = errors.Join(err, unknown, unread); {
 	case err != nil:
 		return "", err
 	case !ordered || !MustChange(kubelet, u.Cluster, last) && !MustChange(apiServer, u.Cluster, last):
@@ -57,7 +60,7 @@ func (u *kubernetesUpgrade) due(ctx context.Context) (string, error) {
 			err = u.upgrades.Forget()
 		}
 		return "", err
-	case last.Stage == plan.UpgradeReturned && last.To == order.Version:
+	case last.Stage == plan.UpgradeReturned && last.To == order.Version && !corrected:
 		u.status.set(ctx, member.TaskUpgrade, member.UpkeepRolledBack)
 		return "", fmt.Errorf("%s; apply another version, or see docs/runbook.md, \"Upkeep is stuck\"", last.Why)
 	case !u.fetched:
@@ -81,10 +84,21 @@ func (u *kubernetesUpgrade) Prepare(ctx context.Context, version string) error {
 	if u.renewer.due() { // kubeadm reads admin.conf once, and fails if it expires during the upgrade
 		return errors.New("waiting for this server's certificates to be renewed")
 	}
+	if err := u.withConfiguration(func(host seam.Reconfigurer) error { return host.CheckUpgrade(ctx, u.Self.Node, version) }); err != nil {
+		return err
+	}
 	if err := u.snapshots.EnsureFresh(ctx, 10*time.Minute); err != nil {
 		return fmt.Errorf("a recent etcd snapshot is required: %w", err)
 	}
 	return nil
+}
+
+// withConfiguration runs a step if the configuration changes together with the version.
+func (u *kubernetesUpgrade) withConfiguration(step func(seam.Reconfigurer) error) error {
+	if _, pending, err := u.configure.pending(); !pending {
+		return err
+	}
+	return step(u.configure.host)
 }
 
 var upgradeStages = map[plan.UpgradeStage]string{
@@ -100,11 +114,14 @@ func (u *kubernetesUpgrade) execute(ctx context.Context, version string) (string
 		switch {
 		case err != nil:
 		case last.To != version:
-			err = u.upgrades.Begin(ctx, version)
+			if err = u.withConfiguration(func(host seam.Reconfigurer) error { return host.JoinUpgrade(ctx, u.Self.Node, version) }); err == nil {
+				err = u.upgrades.Begin(ctx, version)
+			}
 		case last.Stage == plan.UpgradeDone:
 			return fmt.Sprintf("upgraded from %s to %s", last.From, last.To), false, nil
 		case last.Stage == plan.UpgradeReturned:
-			return fmt.Sprintf("rolled back from %s: %s", last.To, last.Why), true, nil
+			err = u.withConfiguration(func(host seam.Reconfigurer) error { return host.LeaveUpgrade(ctx) })
+			return fmt.Sprintf("rolled back from %s: %s", last.To, last.Why), true, err
 		default:
 			u.status.setDetail(upgradeStages[last.Stage])
 			err = u.upgrades.GoOn(ctx, u.Self.Node)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/layout"
 )
 
 type apiServer struct {
@@ -42,7 +41,7 @@ func controllerManagerArgs(k cluster.Kubernetes) []Arg {
 	}
 	var minor int
 	if _, err := fmt.Sscanf(k.Version, "v1.%d.", &minor); err == nil && minor < 36 {
-		args = append(args, Arg{"flex-volume-plugin-dir", layout.KubeletData + "/volumeplugins"})
+		args = append(args, flexVolumeDir)
 	}
 	return args
 }

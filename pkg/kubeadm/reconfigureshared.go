@@ -1,0 +1,260 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/config"
+	"github.com/mustermetal/muster/pkg/kubeadm/internal/drift"
+	"github.com/mustermetal/muster/pkg/kubeapi"
+	"github.com/mustermetal/muster/pkg/plan"
+)
+
+const (
+	// publishedMap records the revision in kubeadm's ConfigMaps. A restore rewinds it with them.
+	publishedMap = "muster-configuration"
+	// annotationChanged is when a ConfigMap got its content. Older pods have not read that content.
+	annotationChanged = "muster.dev/changed"
+)
+
+// readShared returns the document in one of kubeadm's ConfigMaps, or nil if the ConfigMap is missing.
+func (r *Reconfigurer) readShared(ctx context.Context, name string) (document []byte, changed time.Time, err error) {
+	api, _, err := r.own()
+	if err != nil {
+		return nil, changed, err
+	}
+	var m struct {
+		Metadata objectMeta
+		Data     map[string]string
+	}
+	if err := api.Call(ctx, http.MethodGet, mirrorPath.Object(name), nil, &m); kubeapi.HasCode(err, http.StatusNotFound) {
+		return nil, changed, nil
+	} else if err != nil {
+		return nil, changed, fmt.Errorf("reading ConfigMap kube-system/%s: %w", name, err)
+	}
+	changed, _ = time.Parse(time.RFC3339, m.Metadata.Annotations[annotationChanged]) // zero if muster never changed it
+	return []byte(m.Data[configMapKeys[name]]), changed, nil
+}
+
+// writeShared replaces the document in one of kubeadm's ConfigMaps, unless its settings are the same.
+func (r *Reconfigurer) writeShared(ctx context.Context, name string, document []byte, changed time.Time) error {
+	current, _, err := r.readShared(ctx, name)
+	if err != nil || current == nil || len(drift.Parse(current).Changed(drift.Parse(document))) == 0 {
+		return err
+	}
+	api, err := r.admin()
+	if err != nil {
+		return err
+	}
+	if err := api.send(ctx, http.MethodPatch, mirrorPath.Object(name), map[string]any{
+		"metadata": map[string]any{"annotations": map[string]string{annotationChanged: changed.UTC().Format(time.RFC3339)}},
+		"data":     map[string]string{configMapKeys[name]: string(document)},
+	}); err != nil {
+		return fmt.Errorf("writing ConfigMap kube-system/%s: %w", name, err)
+	}
+	return nil
+}
+
+// Published returns the revision whose configuration is in kubeadm's ConfigMaps.
+func (r *Reconfigurer) Published(ctx context.Context) (int, error) {
+	data, _, err := r.ConfigMap(ctx, publishedMap)
+	revision, _ := strconv.Atoi(data["revision"]) // 0 if it is missing
+	return revision, err
+}
+
+// publish gives settings that have passed their trial to kubeadm, for joins and upgrades. It renders them
+// again, because certificate names or encryption flags may have been added during the trial.
+func (r *Reconfigurer) publish(ctx context.Context, n plan.Node, f *reconfigurationFile) error {
+	if !r.controlPlane() {
+		return nil
+	}
+	if f.Publish {
+		var settings cluster.Kubernetes
+		current, err := r.current(ctx)
+		if err = errors.Join(err, yaml.Unmarshal([]byte(f.Settings), &settings)); err != nil {
+			return err
+		}
+		desired, err := r.render(ctx, n, settings, current, "")
+		if err != nil {
+			return err
+		}
+		if err := r.moveAddons(ctx, drift.Parse(current[configurationMap])["imageRepository"], config.Repository(settings)); err != nil {
+			return err
+		}
+		for _, name := range []string{kubeletMap, configurationMap} {
+			if err := r.writeShared(ctx, name, desired[name], r.Now()); err != nil {
+				return err
+			}
+		}
+	}
+	// In a conflict another control plane has written it. If its revision was older, this one tries again.
+	_, version, err := r.ConfigMap(ctx, publishedMap)
+	if err == nil {
+		_, err = r.WriteConfigMap(ctx, publishedMap, map[string]string{"revision": strconv.Itoa(f.Revision)}, version)
+	}
+	return err
+}
+
+// addonImage returns kubeadm's name for an add-on's image, without a tag.
+func addonImage(repository, name string) string {
+	if name == "coredns" && repository == config.Repository(cluster.Kubernetes{}) {
+		repository += "/coredns"
+	}
+	return repository + "/" + name
+}
+
+// moveAddons points kube-proxy and CoreDNS at another repository. Kubernetes replaces their pods one at a
+// time, as it does after an upgrade.
+func (r *Reconfigurer) moveAddons(ctx context.Context, from, to string) error {
+	api, err := r.admin()
+	if err != nil {
+		return err
+	}
+	moves, err := r.addonMoves(ctx, from, to)
+	for _, m := range moves {
+		err = errors.Join(err, api.send(ctx, http.MethodPatch, m.at, m.patch))
+	}
+	return err
+}
+
+type addonMove struct {
+	at    kubeapi.Path
+	image string
+	patch any
+}
+
+// addonMoves skips add-ons that are missing, or whose image the operator has replaced.
+func (r *Reconfigurer) addonMoves(ctx context.Context, from, to string) (moves []addonMove, err error) {
+	api, err := r.admin()
+	if err != nil || from == to {
+		return nil, err
+	}
+	for name, kind := range map[string]string{kubeProxy: "daemonsets", "coredns": "deployments"} {
+		var o struct {
+			Metadata objectMeta `json:"metadata"`
+			Spec     struct {
+				Template struct {
+					Spec struct {
+						Containers []map[string]any `json:"containers"`
+					} `json:"spec"`
+				} `json:"template"`
+			} `json:"spec"`
+		}
+		at := kubeapi.At("/apis/apps/v1/namespaces/kube-system").Object(kind).Object(name)
+		if err := api.Call(ctx, http.MethodGet, at, nil, &o); err != nil && !kubeapi.HasCode(err, http.StatusNotFound) {
+			return nil, fmt.Errorf("reading the image of %s: %w", name, err)
+		}
+		for _, c := range o.Spec.Template.Spec.Containers {
+			if image, _ := c["image"].(string); image == config.WithVersionOf(addonImage(from, name), image) {
+				image = config.WithVersionOf(addonImage(to, name), image)
+				c["image"], moves = image, append(moves, addonMove{at, image, o})
+			}
+		}
+	}
+	return moves, nil
+}
+
+// JoinUpgrade makes the pending configuration part of an upgrade to the given version, because neither
+// may work without the other. kubeadm reads it from the ConfigMaps, and rolls both back together.
+//
+// kube-proxy is upgraded last and without a trial, so it only loses the feature gates that the new version
+// may reject. The reconfiguration after the upgrade does the rest.
+func (r *Reconfigurer) JoinUpgrade(ctx context.Context, n plan.Node, version string) error {
+	f, err := r.load()
+	if err != nil {
+		return err
+	}
+	if f.Stage != plan.ReconfigureUpgrading || f.Upgrade != version {
+		f = &reconfigurationFile{Applied: f.Applied, Upgrade: version}
+	}
+	f.Reconfiguration = plan.Reconfiguration{Revision: r.Cluster.ConfigurationRevision, Stage: plan.ReconfigureUpgrading}
+	current, desired, err := r.renderUpgrade(ctx, n, version)
+	if err != nil {
+		return err
+	}
+	if f.Former == nil {
+		f.Former = documents{}
+	}
+	for name := range desired {
+		if _, saved := f.Former[name]; !saved {
+			f.Former[name] = current[name]
+		}
+	}
+	if err := r.save(f); err != nil {
+		return err
+	}
+	return r.writeAll(ctx, desired, r.Now())
+}
+
+// CheckUpgrade returns the error with which JoinUpgrade would fail, before the upgrade takes a turn.
+func (r *Reconfigurer) CheckUpgrade(ctx context.Context, n plan.Node, version string) error {
+	_, _, err := r.renderUpgrade(ctx, n, version)
+	return err
+}
+
+// renderUpgrade returns the documents that must change before kubeadm upgrade runs.
+func (r *Reconfigurer) renderUpgrade(ctx context.Context, n plan.Node, version string) (current, changes documents, err error) {
+	if current, err = r.current(ctx); err != nil || !r.controlPlane() {
+		return nil, nil, err
+	}
+	settings := r.Cluster.Spec.Kubernetes
+	desired, err := r.render(ctx, n, settings, current, version)
+	if err == nil {
+		err = r.checkSafe(settings, current, desired)
+	}
+	if err == nil && desired[kubeProxy] != nil {
+		desired[kubeProxy], err = config.Apply(current[kubeProxy], config.KeepFeatureGates(desired[kubeProxy]))
+	}
+	changes = documents{}
+	for _, name := range append(apiServerFiles(), configurationMap, kubeletMap, kubeProxy) {
+		if desired[name] != nil && len(current.changed(desired, name)) > 0 {
+			changes[name] = desired[name]
+		}
+	}
+	return current, changes, err
+}
+
+// LeaveUpgrade undoes JoinUpgrade when the upgrade is rolled back. A control plane that keeps the new
+// version also keeps its new configuration.
+func (r *Reconfigurer) LeaveUpgrade(ctx context.Context) error {
+	f, err := r.load()
+	if err != nil || f.Stage != plan.ReconfigureUpgrading || len(f.Former) == 0 {
+		return err
+	}
+	if r.apiServerVersion() == f.Upgrade {
+		for _, name := range append(apiServerFiles(), configurationMap, kubeProxy) {
+			delete(f.Former, name)
+		}
+	}
+	if err := r.writeAll(ctx, f.Former, time.Time{}); err != nil {
+		return err
+	}
+	f.Former = nil
+	return r.save(f)
+}
+
+// writeAll writes files before ConfigMaps, because the API server may need them to start.
+func (r *Reconfigurer) writeAll(ctx context.Context, d documents, changed time.Time) error {
+	for _, path := range apiServerFiles() {
+		if data, listed := d[path]; listed {
+			if err := r.writeFile(path, data); err != nil {
+				return err
+			}
+		}
+	}
+	for name := range configMapKeys {
+		if d[name] != nil {
+			if err := r.writeShared(ctx, name, d[name], changed); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"path"
 	"strings"
 
@@ -39,8 +40,12 @@ func readBundle(s cli.Streams, file, lockFile string) (bundle, error) {
 		beside.Lock = &lock
 	}
 	c, more := cluster.ParseSpec(name, data, beside) // refuses a file that contains the secret
-	if show(s.Err, append(problems, more...)) > 0 {
+	if problems = append(problems, more...); cluster.Err(problems) != nil {
+		show(s.Err, problems)
 		return b, errReported
+	}
+	if len(problems) > 0 { // every kubelet setting has a warning, which would bury the changes
+		fmt.Fprintf(s.Err, "note: %s has %s; see userdata check --join\n", name, count(len(problems), "warning"))
 	}
 	stem := "cluster"
 	for b.files[stem+".yaml"] != nil || b.files[stem+".lock.yaml"] != nil { // an add-on can have either name

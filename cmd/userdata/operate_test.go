@@ -206,6 +206,7 @@ func TestRemoteRotateResumes(t *testing.T) {
 	r := newRemoteRack(t)
 	r.install(`rotate*) if rm /run/fail; then ` + dropConnection + `; fi; mkdir /run/$2 && exit 77; echo $2 $(cat) >>/run/steps ;;`)
 	r.cp2.Write("/run/fail", "")
+	r.expect(64, "not an unreachable member", "rotate", "--rollout", "--skip", "cp2")
 	r.expect(69, "unfinished", "rotate", "--rollout")
 	secret := r.Read("lab.secret")
 	if secret == r.Read("lab.secret.old") || strings.Contains(r.logs(), "use") {

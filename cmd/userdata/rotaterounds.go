@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mustermetal/muster/cmd/userdata/internal/follow"
 	"github.com/mustermetal/muster/cmd/userdata/internal/remote"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
@@ -21,7 +22,7 @@ import (
 
 const (
 	// A step is refused while the agents that took the previous one are restarting.
-	stepAttempts    = 15
+	stepAttempts    = 30
 	parallelWorkers = 8
 )
 
@@ -86,8 +87,8 @@ func (r *secretRollout) members(ctx context.Context, s cli.Streams) ([]member.St
 		return nil, cli.Exit(cli.Permission, errors.New("an agent upgrade is in progress, and restarting the agent could roll it back; try again when userdata status shows that it has finished"))
 	}
 	for _, name := range r.skip {
-		if !slices.ContainsFunc(members, func(m member.Status) bool { return m.Name == name }) {
-			return nil, cli.Wrong(fmt.Errorf("--skip: %q is not a member of the cluster", name))
+		if !slices.ContainsFunc(members, func(m member.Status) bool { return m.Name == name && m.Time.IsZero() }) {
+			return nil, cli.Wrong(fmt.Errorf("--skip: %q is not an unreachable member; every running agent must take part", name))
 		}
 	}
 	return slices.DeleteFunc(members, func(m member.Status) bool { return slices.Contains(r.skip, m.Name) }), nil
@@ -132,7 +133,7 @@ func startRotation(s cli.Streams, file string) error {
 func (r *secretRollout) round(ctx context.Context, s cli.Streams, step string, members []member.Status) error {
 	for _, m := range members {
 		if m.Role == member.ControlPlane {
-			if err := r.step(ctx, s, step, m.Name); err != nil {
+			if err := r.step(ctx, s, step, m); err != nil {
 				return err
 			}
 		}
@@ -141,31 +142,49 @@ func (r *secretRollout) round(ctx context.Context, s cli.Streams, step string, m
 	workers.SetLimit(parallelWorkers)
 	for _, m := range members {
 		if m.Role != member.ControlPlane {
-			workers.Go(func() error { return r.step(ctx, s, step, m.Name) })
+			workers.Go(func() error { return r.step(ctx, s, step, m) })
 		}
 	}
 	return workers.Wait()
 }
 
-func (r *secretRollout) step(ctx context.Context, s cli.Streams, step, name string) error {
-	session, err := r.servers.ConnectTo(ctx, name, remote.AnyServer)
+func (r *secretRollout) step(ctx context.Context, s cli.Streams, step string, m member.Status) error {
+	session, err := r.servers.ConnectTo(ctx, m.Name, remote.AnyServer)
 	if err != nil {
 		return err
 	}
 	defer session.Close()
 	for attempt := 1; ; attempt++ {
 		_, err := session.Bootstrap(ctx, []byte(r.secret.Reveal()), "rotate", step, "--yes")
+		if err == nil && m.Role == member.ControlPlane && isReady(m) {
+			err = checkReady(ctx, session)
+		}
 		if err == nil {
-			fmt.Fprintf(s.Err, "  %s: done\n", name)
+			fmt.Fprintf(s.Err, "  %s: done\n", m.Name)
 			return nil
 		}
 		if code := cli.CodeOf(err); attempt == stepAttempts || errors.Is(err, remote.ErrLost) || code != cli.Unavailable && code != cli.Permission {
 			return err
-		} else if attempt == 2 {
+		} else if attempt == 3 {
 			fmt.Fprintf(s.Err, "  %v (retrying)\n", err)
 		}
 		if err := sleep(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
+}
+
+func isReady(m member.Status) bool { return m.Phase == member.Ready && !m.Time.IsZero() }
+
+// checkReady is needed because systemd reports a restart as complete before the agent serves its peers.
+func checkReady(ctx context.Context, session *remote.Session) error {
+	var status follow.Status
+	out, err := session.Bootstrap(ctx, nil, "status", "-o", "json")
+	if err := cmp.Or(err, decodeReply(out, &status)); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(status.Servers, func(m member.Status) bool { return m.Name == session.Name && isReady(m) }) {
+		return cli.Exit(cli.Unavailable, fmt.Errorf("%s is not ready after its agent restarted; see userdata status", session.Name))
+	}
+	return nil
 }

@@ -183,6 +183,8 @@ func notReady(m member.Status) string {
 		return "not responding"
 	case m.Condition() == string(member.Ready):
 		return ""
+	case m.Problem == "" && m.Waiting != "" && m.Phase == member.Waiting:
+		return "waiting for " + m.Waiting
 	case m.Problem == "" && m.Waiting != "":
 		return join(m.Condition(), "waiting for "+m.Waiting)
 	}

@@ -29,7 +29,7 @@ var floors = map[string]int{
 	"pkg/internal/yamltext": -1,
 	// Nouns.
 	"pkg/cluster": 0, "pkg/completion": 0, "pkg/device": 0, "pkg/encryption": 0, "pkg/invitation": 0, "pkg/member": 0, "pkg/layout": 0, "units": 0,
-	"pkg/internal/etcdsize": 0,
+	"pkg/internal/etcdsize": 0, "cmd/internal/credential": 0,
 	// Pure functions from nouns to nouns, and how programs talk.
 	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/matrix": 1, "pkg/metrics": 1, "pkg/timeline": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
 	"pkg/internal/localendpoint": 1, "pkg/internal/enforcer": 1,
@@ -89,7 +89,7 @@ func TestFloors(t *testing.T) {
 
 // owner is the package whose floor a package shares: X for those below X/internal, else itself.
 func owner(pkg string) string {
-	if parent, _, ok := strings.Cut(pkg, "/internal/"); ok && parent != "pkg" {
+	if parent, _, ok := strings.Cut(pkg, "/internal/"); ok && parent != "pkg" && parent != "cmd" {
 		return parent
 	}
 	return pkg

@@ -28,7 +28,7 @@ func program() cli.Program {
 		Commands: slices.Concat(
 			cli.InSection("Inspect", statusCommand, doctorCommand, timelineCommand, reportCommand, supportCommand, peersCommand, metadataCommand,
 				netCommand, tpmCommand, versionCommand, cli.CompletionCommand(cli.Command{Help: completionHelp}, program)),
-			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, resetCommand, openPortsCommand, bakeCommand),
+			cli.InSection("Change", applyCommand, approveCommand, removeCommand, replaceCommand, leaveCommand, rotateCommand, signCommand, resetCommand, openPortsCommand, bakeCommand),
 			cli.InSection("Recover", snapshotCommand, restoreCommand, recoverCommand, quorumCommand, supersedeCommand),
 			cli.InSection("Run by systemd units", agentCommand, announceCommand, linkCommand, directoryCommand, fenceCommand, driveCommand, upgradeCommand,
 				etcdDataCommand, endPodsCommand, hostCommand, balanceCommand, etcHostsCommand, probeSocketsCommand),

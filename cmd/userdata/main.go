@@ -29,8 +29,8 @@ func program() cli.Program {
 		Name: "userdata", Width: 11, Values: flagValues,
 		Commands: slices.Concat(
 			cli.InSection("Prepare", initCommand, lockCommand, checkCommand, renderCommand, serveCommand, planCommand, diffCommand, showCommand, inviterCommand),
-			cli.InSection("Operate over SSH", waitCommand, statusCommand, applyCommand, snapshotCommand, reportCommand, supportCommand, rotateCommand, runCommand),
-			cli.InSection("Other", schemaCommand, versionCommand, cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand()),
+			cli.InSection("Operate over SSH", waitCommand, kubeconfigCommand, statusCommand, applyCommand, snapshotCommand, reportCommand, supportCommand, rotateCommand, runCommand),
+			cli.InSection("Other", credentialCommand, schemaCommand, versionCommand, cli.CompletionCommand(cli.Command{Args: "bash|zsh|fish", Help: completionHelp}, program), manCommand()),
 		),
 		Intro: `userdata generates the user-data that turns servers into a Kubernetes cluster,
 and operates that cluster over SSH.

@@ -38,7 +38,7 @@ func (r *CARenewer) RenewCAs(ctx context.Context, yes bool) ([]string, error) {
 	messages := []string{
 		fmt.Sprintf("The CAs expire on %s. They will get new certificates for the same keys, valid until %s.", session.FormatTime(r.cas.End()), session.FormatTime(until)),
 		"Each server will install the new certificates and restart its kubelet and control plane, one server at a time, as scheduled by spec.upkeep.",
-		"Afterwards, and before the old certificates expire, copy admin.conf again and restart the pods that use the Kubernetes API. Rebooting each server also restarts its pods.",
+		"Afterwards, and before the old certificates expire, run userdata kubeconfig again and restart the pods that use the Kubernetes API. Rebooting each server also restarts its pods.",
 	}
 	if !yes {
 		return messages, nil

@@ -61,13 +61,22 @@ func (r *Rig) KubectlCommand(args ...string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	kubectl, err := r.kubectl()
+	if err != nil {
+		return nil, err
+	}
+	return machine.InNetns(r.torName(), append([]string{kubectl, "--kubeconfig=" + conf, "--request-timeout=5s"}, args...)...), nil
+}
+
+// kubectl returns the path of the image's kubectl on this machine.
+func (r *Rig) kubectl() (string, error) {
 	for _, lower := range slices.Concat(r.state.Image.Lower, r.tools) {
 		kubectl := filepath.Join(lower, "usr/local/bin/kubectl")
 		if _, err := os.Stat(kubectl); err == nil {
-			return machine.InNetns(r.torName(), append([]string{kubectl, "--kubeconfig=" + conf, "--request-timeout=5s"}, args...)...), nil
+			return kubectl, nil
 		}
 	}
-	return nil, errors.New("the image has no /usr/local/bin/kubectl")
+	return "", errors.New("the image has no /usr/local/bin/kubectl")
 }
 
 // Kubectl runs kubectl in the ToR's network and returns what it prints.

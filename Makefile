@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e conformance check-large crash-table fault-table faults image demo demo-down disaster shell bench bench-gossip lint lab go root network preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e conformance check-large crash-table fault-table faults image demo demo-down disaster workstation shell bench bench-gossip lint lab go root network preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -188,6 +188,9 @@ demo-down: root ## stop the demo and clean up
 
 disaster: root ## power off two demo control planes and print the recovery steps; run again to power them on (on the LAN, the first run moves the API endpoint)
 	$(GO_RUN) ./test/demo --disaster
+
+workstation: root ## open a shell with userdata and kubectl, from which to operate the demo over SSH
+	$(GO_RUN) ./test/demo --shell workstation
 
 shell: root ## open a shell on a demo control plane (NAME=node3: on that server)
 	$(GO_RUN) ./test/demo --shell "$(or $(NAME),any)"

@@ -28,6 +28,9 @@ func demo(ctx context.Context, o options) error {
 	if err != nil {
 		return fmt.Errorf("starting the network: %w", err)
 	}
+	if _, err := r.AddWorkstation(ctx, o.userdata); err != nil {
+		return err
+	}
 	data, err := userData(ctx, o)
 	if err != nil {
 		return err
@@ -72,19 +75,6 @@ func serve(ctx context.Context, r *rig.Rig, powerOn time.Time) (string, error) {
 	return "http://" + e.Address.String(), nil
 }
 
-// writeKubectl writes a wrapper that uses the admin.conf of a running control plane.
-func writeKubectl(r *rig.Rig) error {
-	argv, err := r.KubectlCommand()
-	if err != nil {
-		return err
-	}
-	script := "#!/bin/sh\n# Runs kubectl in the routers' network namespace, using the Elastic IP.\nexec " + strings.Join(argv, " ") + " \"$@\"\n"
-	if err := os.WriteFile(filepath.Join(r.Dir(), "kubectl"), []byte(script), 0o755); err != nil {
-		return fmt.Errorf("writing the kubectl wrapper: %w", err)
-	}
-	return nil
-}
-
 // showEndpoint says which servers receive the traffic for the API endpoint.
 func showEndpoint(ctx context.Context, r *rig.Rig) error {
 	if r.Network() == rig.LAN {
@@ -104,21 +94,15 @@ func showEndpoint(ctx context.Context, r *rig.Rig) error {
 
 // invite says how to look around and how to stop.
 func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
-	if err := errors.Join(writeKubectl(r), showEndpoint(ctx, r)); err != nil {
+	if err := showEndpoint(ctx, r); err != nil {
 		return err
 	}
-	for _, command := range []string{"get nodes", "get pods -A", "get services"} {
-		out, err := r.Kubectl(ctx, strings.Fields(command)...)
-		if err != nil {
+	fmt.Print("Operating the cluster over SSH, from a workstation behind the routers.\n\n")
+	for _, command := range []string{"userdata wait", "userdata kubeconfig", "kubectl get nodes", "kubectl get pods -A", "kubectl get services", "curl -s " + web, "userdata status"} {
+		if err := operate(ctx, r, command); err != nil {
 			return err
 		}
-		fmt.Printf("$ kubectl %s\n%s\n", command, out)
 	}
-	page, err := r.ToR().Exec(ctx, "curl", "-s", web)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("$ nsenter --net=%s curl -s %s\n%s\n", r.RouterNamespace(), web, page)
 	if err := keepPictures(ctx, r, o); err != nil {
 		return err
 	}
@@ -127,15 +111,33 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 		disaster = "Power off the holder of the API endpoint and watch the address move"
 	}
 	fmt.Printf(`Explore the cluster:
-  %s get pods -A
-  make shell        open a root shell on a control plane (or add NAME=node1), then run bootstrap status
+  make workstation  # open a shell on the workstation; make shell opens one on a server
+  userdata status
+  userdata apply    # after you edit cluster.yaml
+  userdata run -- peers
+  kubectl auth whoami
+  exit
 View the report and the timeline:
   %s, timeline.svg
 %s:
   make disaster
 Stop the demo:
   make demo-down
-`, filepath.Join(o.dir, "kubectl"), filepath.Join(o.dir, "report.html"), disaster)
+`, filepath.Join(o.dir, "report.html"), disaster)
+	return nil
+}
+
+// operate runs a command on the workstation, and prints it with its output.
+func operate(ctx context.Context, r *rig.Rig, command string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
+	defer cancel()
+	fmt.Println("$", command)
+	cmd := r.Workstation().Command(ctx, strings.Fields(command)...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stdout
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w; to investigate, run make workstation or make shell", command, err)
+	}
+	fmt.Println()
 	return nil
 }
 

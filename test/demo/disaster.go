@@ -25,7 +25,7 @@ func disaster(ctx context.Context, dir string) error {
 		if err := boot(ctx, off); err != nil {
 			return err
 		}
-		fmt.Printf("Booting %s from their existing disks. To follow the progress, run make shell and then bootstrap status.\nExpect errors for about two minutes. Recovery is complete when all servers are ready and no PROBLEM is reported.\n", names(off, " and "))
+		fmt.Printf("Booting %s from their existing disks. To follow the progress, run make workstation and then userdata status --watch.\nExpect errors for about two minutes. Recovery is complete when all servers are ready and no PROBLEM is reported.\n", names(off, " and "))
 		return nil
 	}
 	if len(planes) < 2 {
@@ -37,15 +37,12 @@ func disaster(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	if err := writeKubectl(r); err != nil {
-		return err
-	}
 	fmt.Printf(`Powered off %s. The Kubernetes API is unavailable, but the web server is still responding.
 To restore the cluster as if these servers were permanently lost, run:
-  make shell NAME=%s
-  bootstrap status
-  bootstrap restore
-  bootstrap restore --confirm-dead %s --yes
+  make workstation
+  userdata status
+  userdata run --on %[2]s -- restore
+  userdata run --on %[2]s -- restore --confirm-dead %[3]s --yes
   kubectl get nodes
   exit
 Then run make disaster again to power them on. They will detect the restore and rejoin the cluster.

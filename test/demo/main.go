@@ -2,6 +2,7 @@
 // shows how far each is until all nodes are Ready, and leaves it running.
 //
 //	go run ./test/demo [--control-planes 3] [--workers 2] [--network lan]
+//	go run ./test/demo --shell workstation
 //	go run ./test/demo --shell cp1
 //	go run ./test/demo --disaster
 //	go run ./test/demo --down
@@ -57,7 +58,7 @@ func run(ctx context.Context) error {
 	network := flag.String("network", "bgp", "the network between the servers: bgp (a rack with BGP routers) or lan (one switch)")
 	down := flag.Bool("down", false, "stop the demo and remove its servers")
 	lose := flag.Bool("disaster", false, "power off all but one control plane, or power them on again; on the LAN, first power off the holder of the API endpoint")
-	shell := flag.String("shell", "", "open a shell on this `server` (a name, cp1 for the first control plane, or any), or run the remaining arguments on it")
+	shell := flag.String("shell", "", "open a shell on this `server` (a name, cp1 for the first control plane, any, or workstation), or run the remaining arguments on it")
 	flag.Parse()
 	var err error
 	if o.network, err = rig.ParseNetwork(*network); err != nil {
@@ -95,14 +96,26 @@ func openShell(ctx context.Context, dir, name string, argv []string) error {
 	if err != nil {
 		return err
 	}
-	s, err := find(r, name)
-	if err != nil {
-		return err
-	}
-	err = s.Shell(ctx, os.Getenv("TERM"), argv...)
+	err = shellOn(ctx, r, name, argv)
 	// An interactive shell exits with the code of the user's last command.
 	if exit := new(exec.ExitError); len(argv) == 0 && errors.As(err, &exit) {
 		return nil
 	}
 	return err
+}
+
+func shellOn(ctx context.Context, r *rig.Rig, name string, argv []string) error {
+	if name == "workstation" {
+		if len(argv) == 0 {
+			argv = []string{"bash"}
+		}
+		cmd := r.Workstation().Command(ctx, argv...)
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+		return cmd.Run()
+	}
+	s, err := find(r, name)
+	if err != nil {
+		return err
+	}
+	return s.Shell(ctx, os.Getenv("TERM"), argv...)
 }

@@ -14,7 +14,7 @@ import (
 // moveEndpoint powers off the server that holds the API endpoint on the LAN, and shows what a
 // client notices.
 func moveEndpoint(ctx context.Context, r *rig.Rig) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, 3*time.Minute, errors.New("timed out after 3 minutes; run make shell and then bootstrap status"))
+	ctx, cancel := context.WithTimeoutCause(ctx, 3*time.Minute, errors.New("timed out after 3 minutes; run make workstation and then userdata status"))
 	defer cancel()
 	former, err := holder(ctx, r)
 	if err != nil {
@@ -33,7 +33,7 @@ func moveEndpoint(ctx context.Context, r *rig.Rig) error {
 		return err
 	}
 	fmt.Printf("Powered off %s.\n", former.Name)
-	if err := errors.Join(writeKubectl(r), client.Await(ctx, 10)); err != nil {
+	if err := client.Await(ctx, 10); err != nil {
 		return err
 	}
 	answers := client.Stop()
@@ -43,8 +43,8 @@ func moveEndpoint(ctx context.Context, r *rig.Rig) error {
 	}
 	fmt.Printf(`%s (%s) now holds %s. The client had no response for %.1f s, and %d of its %d requests failed.
 The cluster is still working. To see where the address moved and why, run:
-  make shell
-  bootstrap status
+  make workstation
+  userdata status
   exit
 Then run make disaster again to power off a second control plane and restore the cluster.
 `, next.Name, next.MAC, rig.LANEndpoint, answers.Outage().Seconds(), len(answers.Failed()), len(answers))

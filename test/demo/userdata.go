@@ -48,7 +48,7 @@ func userData(ctx context.Context, o options) ([]byte, error) {
 		fmt.Printf("\n$ cat servers.csv\n%s", inventory)
 		site = []string{"--inventory", "servers.csv", "--vip", rig.LANEndpoint.String(), "--pool", rig.LANPoolRange}
 	}
-	if err := userdata(slices.Concat([]string{"init", "demo"}, site, []string{"--control-planes", strconv.Itoa(o.controlPlanes)})...); err != nil {
+	if err := userdata(slices.Concat([]string{"init", "demo"}, site, []string{"--control-planes", strconv.Itoa(o.controlPlanes), "--ssh-key", rig.PublicKey})...); err != nil {
 		return nil, err
 	}
 	if err := edit(filepath.Join(o.dir, "cluster.yaml"), o); err != nil {

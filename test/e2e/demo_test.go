@@ -59,6 +59,19 @@ func (d demoRun) reopen() {
 	}
 }
 
+// restoreAsPrinted runs the restore command in the output of make disaster.
+func (d demoRun) restoreAsPrinted(said string) (survivor *rig.Server) {
+	d.t.Helper()
+	command := regexp.MustCompile(`(userdata run --on (\S+) -- restore --confirm-dead \S+,\S+) --yes`).FindStringSubmatch(said)
+	if command == nil {
+		d.t.Fatalf("make disaster prints no restore command:\n%s", said)
+	}
+	survivor = d.named(command[2])
+	d.rig.AdminOf(survivor)
+	d.restoreRemotely(command[1])
+	return survivor
+}
+
 // TestDemo is CI's formation with BGP: make demo, and the restore that make disaster prints.
 func TestDemo(t *testing.T) {
 	d := newDemo(t)
@@ -81,17 +94,15 @@ func TestDemo(t *testing.T) {
 	testEncryption(t, c, c.servers[:3])
 	c.contains(c.sh(survivor, "bootstrap status"), "Join policy is closed")
 	testNetworkPolicy(t, c, c.servers[3], c.servers[4])
+	_, explore, _ := strings.Cut(said, "  make workstation")
+	explore, _, _ = strings.Cut(explore, "  exit\n")
+	c.contains(demo("--shell", "workstation", "sh", "-ec", explore), "5 of 5 servers ready", "kubeadm:cluster-admins")
 	c.sh(survivor, "kubectl create secret generic before --from-literal=a=b")
 
 	said = demo("--disaster")
 	reopen()
-	command := regexp.MustCompile(`(bootstrap restore --confirm-dead \S+) --yes`).FindStringSubmatch(said)
-	if command == nil {
-		t.Fatalf("make disaster prints no restore command:\n%s", said)
-	}
-	c.contains(said, "make shell NAME="+survivor.Name)
 	c.contains(demo("--shell", "cp1", "hostname"), survivor.Name)
-	c.restore(survivor, command[1])
+	c.contains(d.restoreAsPrinted(said).Name, survivor.Name)
 	c.contains(c.kubectl("get", "secret", "before", "-o", "jsonpath={.data.a}"), "Yg==")
 
 	demo("--disaster")

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -317,21 +315,15 @@ func (d demoRun) checkMove() {
 	worker := d.servers[3]
 	d.awaitLine(worker, rig.LANEndpoint.String(), next.Name, former.Name)
 	d.awaitCauses(worker, diagnosis.Silent)
-	d.contains(d.run(filepath.Join(d.dir, "kubectl"), "get", "nodes"), next.Name)
+	d.contains(d.operate("kubectl get nodes"), next.Name)
 }
 
 // checkRestore follows the second and third run of make disaster.
 func (d demoRun) checkRestore(web netip.Addr) {
 	said := d.demo("--disaster")
 	d.reopen()
-	steps := regexp.MustCompile(`(?s)make shell NAME=(\S+).*(bootstrap restore --confirm-dead \S+,\S+) --yes`).FindStringSubmatch(said)
-	if steps == nil {
-		d.t.Fatalf("make disaster prints no restore command:\n%s", said)
-	}
 	d.visitService(d.rig.BehindRouter(), web).Stop()
-	survivor := d.named(steps[1])
-	d.restore(survivor, steps[2])
-	d.holder(rig.LANEndpoint, survivor)
+	d.holder(rig.LANEndpoint, d.restoreAsPrinted(said))
 	d.demo("--disaster")
 	d.reopen()
 	d.awaitUpkeep(8*time.Minute, "three etcd members", func(s member.Status) bool {

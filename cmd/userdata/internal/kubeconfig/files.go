@@ -47,7 +47,7 @@ func (c Context) Merge(ctx context.Context, paths []string, force bool) (written
 		if err := lock(ctx, lockFile); err != nil {
 			return nil, err
 		}
-		defer os.Remove(lockFile)
+		defer func() { err = errors.Join(err, os.Remove(lockFile)) }()
 		locked[changed[i].path] = true
 	}
 }
@@ -128,7 +128,7 @@ func replace(path string, data []byte, mode fs.FileMode) error {
 	if err != nil {
 		return err
 	}
-	defer os.Remove(f.Name())
+	defer func() { _ = os.Remove(f.Name()) }() // it is gone after the rename
 	_, err = f.Write(data)
 	if err := errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return err

@@ -110,13 +110,13 @@ func invite(ctx context.Context, r *rig.Rig, o options, web string) error {
 	if r.Network() == rig.LAN {
 		disaster = "Power off the holder of the API endpoint and watch the address move"
 	}
-	fmt.Printf(`Explore the cluster:
-  make workstation  # open a shell on the workstation; make shell opens one on a server
-  userdata status
-  userdata apply    # after you edit cluster.yaml
-  userdata run -- peers
+	fmt.Printf(`Open a shell on the workstation (make shell opens one on a server):
+  make workstation
+Explore the cluster from that shell, and leave it with exit:
   kubectl auth whoami
-  exit
+  userdata status
+  userdata run -- peers
+  userdata apply    # after you edit cluster.yaml
 View the report and the timeline:
   %s, timeline.svg
 %s:

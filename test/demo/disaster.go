@@ -38,8 +38,7 @@ func disaster(ctx context.Context, dir string) error {
 		}
 	}
 	fmt.Printf(`Powered off %s. The Kubernetes API is unavailable, but the web server is still responding.
-To restore the cluster as if these servers were permanently lost, run:
-  make workstation
+To restore the cluster as if these servers were permanently lost, run make workstation, and then:
   userdata status
   userdata run --on %[2]s -- restore
   userdata run --on %[2]s -- restore --confirm-dead %[3]s --yes

@@ -42,8 +42,7 @@ func moveEndpoint(ctx context.Context, r *rig.Rig) error {
 		return err
 	}
 	fmt.Printf(`%s (%s) now holds %s. The client had no response for %.1f s, and %d of its %d requests failed.
-The cluster is still working. To see where the address moved and why, run:
-  make workstation
+The cluster is still working. To see where the address moved and why, run make workstation, and then:
   userdata status
   exit
 Then run make disaster again to power off a second control plane and restore the cluster.

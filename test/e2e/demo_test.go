@@ -94,8 +94,8 @@ func TestDemo(t *testing.T) {
 	testEncryption(t, c, c.servers[:3])
 	c.contains(c.sh(survivor, "bootstrap status"), "Join policy is closed")
 	testNetworkPolicy(t, c, c.servers[3], c.servers[4])
-	_, explore, _ := strings.Cut(said, "  make workstation")
-	explore, _, _ = strings.Cut(explore, "  exit\n")
+	_, explore, _ := strings.Cut(said, "leave it with exit:")
+	explore, _, _ = strings.Cut(explore, "View the report")
 	c.contains(demo("--shell", "workstation", "sh", "-ec", explore), "5 of 5 servers ready", "kubeadm:cluster-admins")
 	c.sh(survivor, "kubectl create secret generic before --from-literal=a=b")
 

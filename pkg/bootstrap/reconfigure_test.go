@@ -120,8 +120,7 @@ func TestCorrectedConfigurationRetriesUpgrade(t *testing.T) {
 		w.on("cp1", func(u *upkept) { u.bad = "" })
 		w.setAPIServerFlag("v")
 		w.save(cluster.Upkeep{})
-		w.does("upgrade cp1, " + allUpgraded)
-		w.does(planesConfigured)
+		w.does("upgrade cp1, " + allUpgraded + ", " + planesConfigured)
 	})
 }
 

@@ -96,7 +96,7 @@ func (s *Server) turn() member.Task {
 }
 
 func (s *Server) rolledBack() bool {
-	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack
+	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack && (s.Unreachable || s.Claim() == "")
 }
 
 func (s *Server) rolledBackChange() string {
@@ -224,7 +224,7 @@ func (t *tally) add(p *Server, weight int) {
 // precedes returns how many slots are reserved for an earlier server that waits.
 func (r Request) precedes(p *Server, slots int) int {
 	switch {
-	case p.Upkeep.Task != r.Task:
+	case p.Upkeep.Task != r.Task, r.Task == member.TaskRuntime && p.Upkeep.Deferred: // runtime versions need no order
 		return 0
 	case p.ControlPlane && !r.Self.ControlPlane && r.Task.IsRollout():
 		return slots
@@ -277,10 +277,11 @@ func (r Request) otherRevision(p *Server) bool {
 	return p.ControlPlane && p.Revision != r.Self.Revision && (r.Task == member.TaskConfigure || r.Task == member.TaskRuntime)
 }
 
-// upgradesFirst reports whether a reconfiguration must wait for a control plane's upgrade, which the new
-// configuration may depend on.
+// upgradesFirst reports whether a reconfiguration must wait for a server's upgrade. The configuration may
+// need the new version, and kubeadm would install published kubelet settings without their trial.
 func (r Request) upgradesFirst(p *Server) bool {
-	return p.ControlPlane && r.Task == member.TaskConfigure && (p.Upkeep.Task == member.TaskUpgrade || p.Upkeep.Task == member.TaskRuntime && !p.Upkeep.Deferred)
+	return r.Task == member.TaskConfigure && !p.Upkeep.Deferred && (p.ControlPlane || p.Upkeep.State != member.UpkeepFetching) &&
+		(p.Upkeep.Task == member.TaskUpgrade || p.Upkeep.Task == member.TaskRuntime)
 }
 
 // describeObstacle explains why a server is an obstacle.

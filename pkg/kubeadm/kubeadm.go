@@ -247,6 +247,9 @@ func (k *Kubeadm) execute(ctx context.Context, r run) error {
 	if err := k.Flush(k.path(layout.Kubernetes), k.path(layout.KubeletData), k.path(layout.EtcdData)); err != nil {
 		return err
 	}
+	if err := k.inheritConfiguration(ctx); err != nil {
+		return err
+	}
 	if err := k.Journal.Finish(r.journal); err != nil {
 		return err
 	}

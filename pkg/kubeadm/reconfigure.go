@@ -46,6 +46,7 @@ type reconfigurationFile struct {
 	Pending []string  `json:"pending,omitempty"` // components to restart, in order
 	Touched []string  `json:"touched,omitempty"` // components to restore in a rollback, last first
 	Publish bool      `json:"publish,omitempty"` // kubeadm's ConfigMaps differ
+	Repair  bool      `json:"repair,omitempty"`  // of ConfigMaps that a restore has rewound
 	Desired documents `json:"desired,omitempty"`
 	Former  documents `json:"former,omitempty"`
 	// Replaced is the start time of the container that has Component's former configuration.
@@ -130,12 +131,12 @@ func (r *Reconfigurer) prepare(ctx context.Context, n plan.Node) (*reconfigurati
 	differs := func(name string) bool { return len(f.Former.changed(f.Desired, name)) > 0 }
 	// If this revision is already done, a restore has rewound the ConfigMaps. No dry run has shown
 	// manual changes to the files since, so they stay.
-	if last.Revision != f.Revision || last.Stage != plan.ReconfigureDone {
+	if f.Repair = last.Revision == f.Revision && last.Stage == plan.ReconfigureDone; !f.Repair {
 		if err := r.checkSafe(settings, f.Former, f.Desired); err != nil {
 			return f, err
 		}
 		for _, c := range []string{componentEtcd, componentAPIServer, "kube-controller-manager", "kube-scheduler", componentKubelet} {
-			if slices.ContainsFunc(filesOf(c), differs) {
+			if slices.ContainsFunc(filesOf(c), differs) || c == componentAPIServer && r.auditPolicyUnread(ctx) {
 				f.Pending = append(f.Pending, c)
 			}
 		}
@@ -145,6 +146,17 @@ func (r *Reconfigurer) prepare(ctx context.Context, n plan.Node) (*reconfigurati
 	}
 	f.Publish = differs(configurationMap) || differs(kubeletMap)
 	return f, r.listImages(ctx, f)
+}
+
+// auditPolicyUnread reports whether the policy is newer than the API server. Agents of earlier releases
+// replace the file without a restart.
+func (r *Reconfigurer) auditPolicyUnread(ctx context.Context) bool {
+	policy, err := os.Stat(r.path(config.APIServerFilePath(config.AuditPolicyFile)))
+	if err != nil {
+		return false
+	}
+	began, err := r.Containers.Began(ctx, componentAPIServer)
+	return err == nil && !began.IsZero() && began.Before(policy.ModTime())
 }
 
 // listImages records the images that move to another repository.
@@ -178,7 +190,7 @@ func (r *Reconfigurer) Plan(ctx context.Context, n plan.Node) (plan.Disruption, 
 	return plan.Disruption{
 		Changes: len(f.Pending) > 0 || f.Publish,
 		Etcd:    etcd, APIServer: etcd || slices.Contains(f.Pending, componentAPIServer),
-		Drain: slices.Contains(f.Pending, componentKubelet) && (f.reallocates() || maxPods(f.Desired) < maxPods(f.Former)),
+		Drain: slices.Contains(f.Pending, componentKubelet) && (reallocates(f.Former, f.Desired) || maxPods(f.Desired) < maxPods(f.Former)),
 	}, nil
 }
 
@@ -186,8 +198,8 @@ func (r *Reconfigurer) Plan(ctx context.Context, n plan.Node) (plan.Disruption, 
 // that starts admits all running pods again.
 var allocationSettings = regexp.MustCompile(`^((cpu|memory)ManagerPolicy|topologyManager|reserved|(kube|system)Reserved|podsPerCore|cgroup)`)
 
-func (f *reconfigurationFile) reallocates() bool {
-	return slices.ContainsFunc(f.Former.changed(f.Desired, kubeletConfig), allocationSettings.MatchString)
+func reallocates(was, is documents) bool {
+	return slices.ContainsFunc(was.changed(is, kubeletConfig), allocationSettings.MatchString)
 }
 
 func maxPods(d documents) int {

@@ -183,8 +183,9 @@ func TestReconfigurer(t *testing.T) {
 				t.Errorf("lost %s", kept)
 			}
 		}
-		// A restore rewinds the ConfigMaps. Repairing them keeps a manual change to a manifest.
 		s.Write = writeWithParents
+		s.must(errors.Join(os.Remove(s.path(layout.Configuration)), s.inheritConfiguration(t.Context()))) // as after a join
+		// A restore rewinds the ConfigMaps. Repairing them keeps a manual change to a manifest.
 		s.must(s.writeAll(t.Context(), s.formed, time.Time{}))
 		s.editFlag(manifests()[3], "v", "4")
 		s.runInterrupted()
@@ -202,8 +203,12 @@ func TestReconfigurer(t *testing.T) {
 	})
 	t.Run("an upgrade takes the configuration, and returns it", func(t *testing.T) {
 		changeEverything(s.reset(t))
+		s.Cluster.Spec.Kubernetes.FeatureGates = map[string]bool{"ContainerCheckpoint": false}
 		s.must(errors.Join(s.JoinUpgrade(t.Context(), self, "v1.36.4"), s.JoinUpgrade(t.Context(), self, "v1.36.4")))
-		s.expectChanged("audit-policy.yaml kubeadm-config kubelet-config")
+		now := s.expectChanged("audit-policy.yaml kubeadm-config kubelet-config")
+		if text := string(now[configurationMap]) + string(now[kubeletMap]); strings.Contains(text, "quota") || strings.Contains(text, "maxPods") {
+			t.Errorf("the upgrade took settings that need their own trial:\n%s", text)
+		}
 		s.must(s.LeaveUpgrade(t.Context()))
 		s.expectChanged("")
 	})
@@ -215,6 +220,18 @@ func TestReconfigurer(t *testing.T) {
 		reply, err := s.Preview(t.Context(), self, seeds().Spec.Kubernetes, *proposed)
 		if got, want := fmt.Sprint(reply, err), "{[{"+layout.APIServer+" [] [- --profiling=false]}] } <nil>"; got != want {
 			t.Errorf("got %s, expected %s", got, want)
+		}
+	})
+	t.Run("a new encryption provider must not encrypt yet", func(t *testing.T) {
+		k := s.reset(t)
+		k.APIServer.ExtraVolumes = []cluster.ExtraVolume{{HostPath: "/srv/kms", MountPath: "/kms"}}
+		s.editFlag(layout.APIServer, "encryption-provider-config", "/kms/config.yaml")
+		desired := s.expectChanged("kube-apiserver.yaml")
+		for providers, safe := range map[string]bool{"{identity: {}}, {kms: {}}": true, "{kms: {}}, {identity: {}}": false} {
+			s.must(s.put("/srv/kms/config.yaml", []byte("resources: [{providers: ["+providers+"]}]"), 0o600))
+			if err := s.checkSafe(*k, s.formed, desired); (err == nil) != safe {
+				t.Errorf("%s: %v", providers, err)
+			}
 		}
 	})
 	db := s.path(etcdDatabase)

@@ -22,7 +22,7 @@ func (r *Reconfigurer) tryComponent(ctx context.Context, n plan.Node, f *reconfi
 		if err := r.touch(f); err != nil {
 			return err
 		}
-		return r.restartKubelet(ctx, n, f.Desired[kubeletConfig], f.reallocates())
+		return r.restartKubelet(ctx, n, f.Desired[kubeletConfig], reallocates(f.Former, f.Desired))
 	case kubeProxy:
 		if err := r.touch(f); err != nil {
 			return err
@@ -30,7 +30,7 @@ func (r *Reconfigurer) tryComponent(ctx context.Context, n plan.Node, f *reconfi
 		return r.restartProxy(ctx, n, f.Desired[kubeProxy], r.Now())
 	}
 	files := filesOf(f.Component)
-	if slices.ContainsFunc(files, func(path string) bool { return !r.hasFile(path, f.Desired[path]) }) {
+	if !slices.Contains(f.Touched, f.Component) || slices.ContainsFunc(files, func(path string) bool { return !r.hasFile(path, f.Desired[path]) }) {
 		if err := r.replacePod(ctx, f, files); err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (r *Reconfigurer) writeFiles(files []string, d documents) error {
 func (r *Reconfigurer) restoreComponent(ctx context.Context, n plan.Node, f *reconfigurationFile, component string) (err error) {
 	switch component {
 	case componentKubelet:
-		err = r.restartKubelet(ctx, n, f.Former[kubeletConfig], f.reallocates())
+		err = r.restartKubelet(ctx, n, f.Former[kubeletConfig], reallocates(f.Former, f.Desired))
 	case kubeProxy:
 		if len(f.Former.changed(f.Desired, kubeProxy)) == 0 || !r.controlPlane() {
 			f.Why += "; kube-proxy keeps the new configuration, which all nodes share"

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 
 	"gopkg.in/yaml.v3"
 
@@ -112,7 +114,11 @@ func (r *Reconfigurer) checkSafe(settings cluster.Kubernetes, current, desired d
 		}
 	}
 	const provider = "--" + encryption.ConfigFlag
-	if was := drift.Parse(current[layout.APIServer])[provider]; was != "" && was != drift.Parse(desired[layout.APIServer])[provider] {
+	switch was, is := drift.Parse(current[layout.APIServer])[provider], drift.Parse(desired[layout.APIServer])[provider]; {
+	case was == "" && is != "" && !r.onlyDecrypts(is, settings.APIServer.ExtraVolumes):
+		return invalidConfiguration{fmt.Errorf("%s is unreadable or does not list the identity provider first, so other API servers, or this one after a rollback, could not read new Secrets; "+
+			"list identity first, apply the cluster file, and then reorder the providers", is)}
+	case was != "" && was != is:
 		return invalidConfiguration{fmt.Errorf("the API server would lose %s=%s, and could not read encrypted Secrets; %s", provider, was, remedy)}
 	}
 	quota := func(d documents) int64 {
@@ -129,4 +135,25 @@ func (r *Reconfigurer) checkSafe(settings cluster.Kubernetes, current, desired d
 		return invalidConfiguration{err}
 	}
 	return nil
+}
+
+// onlyDecrypts reports whether an EncryptionConfiguration, given by its path in the pod, writes plain text.
+func (r *Reconfigurer) onlyDecrypts(path string, volumes []cluster.ExtraVolume) bool {
+	onHost := path
+	for _, v := range volumes {
+		if rest, below := strings.CutPrefix(path+"/", filepath.Clean(v.MountPath)+"/"); below {
+			onHost = filepath.Join(v.HostPath, rest)
+		}
+	}
+	var file struct {
+		Resources []struct {
+			Providers []struct{ Identity *struct{} }
+		}
+	}
+	data, err := os.ReadFile(r.path(onHost))
+	plain := err == nil && yaml.Unmarshal(data, &file) == nil
+	for _, resource := range file.Resources {
+		plain = plain && len(resource.Providers) > 0 && resource.Providers[0].Identity != nil
+	}
+	return plain
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -94,12 +95,46 @@ func (r *Reconfigurer) publish(ctx context.Context, n plan.Node, f *reconfigurat
 			}
 		}
 	}
+	if f.Repair && slices.Contains(f.Touched, kubeProxy) {
+		if err := r.restartAllProxies(ctx); err != nil {
+			return err
+		}
+	}
 	// In a conflict another control plane has written it. If its revision was older, this one tries again.
 	_, version, err := r.ConfigMap(ctx, publishedMap)
 	if err == nil {
 		_, err = r.WriteConfigMap(ctx, publishedMap, map[string]string{"revision": strconv.Itoa(f.Revision)}, version)
 	}
 	return err
+}
+
+// restartAllProxies does what kubectl rollout restart does. After a restore, the other nodes take no turn,
+// but their pods have started with the rewound ConfigMap.
+func (r *Reconfigurer) restartAllProxies(ctx context.Context) error {
+	api, err := r.admin()
+	if err != nil {
+		return err
+	}
+	patch := fmt.Appendf(nil, `{"spec":{"template":{"metadata":{"annotations":{%q:%q}}}}}`, annotationChanged, r.Now().UTC().Format(time.RFC3339))
+	err = api.Call(ctx, http.MethodPatch, kubeapi.At("/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"), patch, nil)
+	if kubeapi.HasCode(err, http.StatusNotFound) {
+		return nil
+	}
+	return err
+}
+
+// inheritConfiguration records that a new control plane has the revision in kubeadm's ConfigMaps.
+// Otherwise it would reconfigure itself, and overwrite manual changes that no dry run has shown.
+func (k *Kubeadm) inheritConfiguration(ctx context.Context) error {
+	r := Reconfigurer{Upgrades: &Upgrades{Kubeadm: k}}
+	if k.Cluster.ConfigurationRevision == 0 || !r.controlPlane() {
+		return nil
+	}
+	revision, err := r.Published(ctx)
+	if err != nil {
+		return err
+	}
+	return r.save(&reconfigurationFile{Reconfiguration: plan.Reconfiguration{Revision: revision, Stage: plan.ReconfigureDone}})
 }
 
 // addonImage returns kubeadm's name for an add-on's image, without a tag.
@@ -159,102 +194,4 @@ func (r *Reconfigurer) addonMoves(ctx context.Context, from, to string) (moves [
 		}
 	}
 	return moves, nil
-}
-
-// JoinUpgrade makes the pending configuration part of an upgrade to the given version, because neither
-// may work without the other. kubeadm reads it from the ConfigMaps, and rolls both back together.
-//
-// kube-proxy is upgraded last and without a trial, so it only loses the feature gates that the new version
-// may reject. The reconfiguration after the upgrade does the rest.
-func (r *Reconfigurer) JoinUpgrade(ctx context.Context, n plan.Node, version string) error {
-	f, err := r.load()
-	if err != nil {
-		return err
-	}
-	if f.Stage != plan.ReconfigureUpgrading || f.Upgrade != version {
-		f = &reconfigurationFile{Applied: f.Applied, Upgrade: version}
-	}
-	f.Reconfiguration = plan.Reconfiguration{Revision: r.Cluster.ConfigurationRevision, Stage: plan.ReconfigureUpgrading}
-	current, desired, err := r.renderUpgrade(ctx, n, version)
-	if err != nil {
-		return err
-	}
-	if f.Former == nil {
-		f.Former = documents{}
-	}
-	for name := range desired {
-		if _, saved := f.Former[name]; !saved {
-			f.Former[name] = current[name]
-		}
-	}
-	if err := r.save(f); err != nil {
-		return err
-	}
-	return r.writeAll(ctx, desired, r.Now())
-}
-
-// CheckUpgrade returns the error with which JoinUpgrade would fail, before the upgrade takes a turn.
-func (r *Reconfigurer) CheckUpgrade(ctx context.Context, n plan.Node, version string) error {
-	_, _, err := r.renderUpgrade(ctx, n, version)
-	return err
-}
-
-// renderUpgrade returns the documents that must change before kubeadm upgrade runs.
-func (r *Reconfigurer) renderUpgrade(ctx context.Context, n plan.Node, version string) (current, changes documents, err error) {
-	if current, err = r.current(ctx); err != nil || !r.controlPlane() {
-		return nil, nil, err
-	}
-	settings := r.Cluster.Spec.Kubernetes
-	desired, err := r.render(ctx, n, settings, current, version)
-	if err == nil {
-		err = r.checkSafe(settings, current, desired)
-	}
-	if err == nil && desired[kubeProxy] != nil {
-		desired[kubeProxy], err = config.Apply(current[kubeProxy], config.KeepFeatureGates(desired[kubeProxy]))
-	}
-	changes = documents{}
-	for _, name := range append(apiServerFiles(), configurationMap, kubeletMap, kubeProxy) {
-		if desired[name] != nil && len(current.changed(desired, name)) > 0 {
-			changes[name] = desired[name]
-		}
-	}
-	return current, changes, err
-}
-
-// LeaveUpgrade undoes JoinUpgrade when the upgrade is rolled back. A control plane that keeps the new
-// version also keeps its new configuration.
-func (r *Reconfigurer) LeaveUpgrade(ctx context.Context) error {
-	f, err := r.load()
-	if err != nil || f.Stage != plan.ReconfigureUpgrading || len(f.Former) == 0 {
-		return err
-	}
-	if r.apiServerVersion() == f.Upgrade {
-		for _, name := range append(apiServerFiles(), configurationMap, kubeProxy) {
-			delete(f.Former, name)
-		}
-	}
-	if err := r.writeAll(ctx, f.Former, time.Time{}); err != nil {
-		return err
-	}
-	f.Former = nil
-	return r.save(f)
-}
-
-// writeAll writes files before ConfigMaps, because the API server may need them to start.
-func (r *Reconfigurer) writeAll(ctx context.Context, d documents, changed time.Time) error {
-	for _, path := range apiServerFiles() {
-		if data, listed := d[path]; listed {
-			if err := r.writeFile(path, data); err != nil {
-				return err
-			}
-		}
-	}
-	for name := range configMapKeys {
-		if d[name] != nil {
-			if err := r.writeShared(ctx, name, d[name], changed); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

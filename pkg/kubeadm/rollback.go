@@ -61,7 +61,7 @@ func (u *Upgrades) tryKubelet(ctx context.Context, n plan.Node, f *upgradeFile) 
 			return err
 		}
 	}
-	if err := u.Units.Restart(ctx, layout.UnitKubelet); err != nil {
+	if err := errors.Join(u.dropStaleCheckpoints(f), u.Units.Restart(ctx, layout.UnitKubelet)); err != nil {
 		return err
 	}
 	// Only the node's status counts, unless this kubelet has taken its own API server down.
@@ -169,7 +169,7 @@ func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
 	if err := os.Rename(place+formerSuffix, place); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("restoring the previous kubelet: %w", err)
 	}
-	if err := errors.Join(u.removeEtcdCopies(), u.layMissing(ctx, f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
+	if err := errors.Join(u.removeEtcdCopies(), u.layMissing(ctx, f), u.dropStaleCheckpoints(f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
 		return err
 	}
 	if _, written := f.Former[layout.APIServer]; written {

@@ -80,12 +80,12 @@ func componentGates(all map[string]bool) map[string]any {
 
 // These files need no volume, because kubeadm mounts the PKI directory into the API server.
 const (
-	auditPolicyFile    = "audit-policy.yaml"
+	AuditPolicyFile    = "audit-policy.yaml"
 	AuthenticationFile = "authentication.yaml"
 )
 
 // APIServerFileNames lists the files that APIServerFiles can return.
-var APIServerFileNames = []string{auditPolicyFile, AuthenticationFile}
+var APIServerFileNames = []string{AuditPolicyFile, AuthenticationFile}
 
 // APIServerFilePath returns where the API server reads one of those files.
 func APIServerFilePath(name string) string { return layout.KubernetesPKI + "/" + name }
@@ -95,7 +95,7 @@ func apiServerOptions(k cluster.Kubernetes) Component {
 	c := Component{ExtraArgs: []Arg{{"shutdown-delay-duration", shutdownDelay}}}
 	if a := k.Audit; len(a.Policy.Rules) > 0 {
 		log := cmp.Or(a.Log, "/var/log/kubernetes/audit.log")
-		c.ExtraArgs = append(c.ExtraArgs, Arg{"audit-policy-file", APIServerFilePath(auditPolicyFile)}, Arg{"audit-log-path", log},
+		c.ExtraArgs = append(c.ExtraArgs, Arg{"audit-policy-file", APIServerFilePath(AuditPolicyFile)}, Arg{"audit-log-path", log},
 			Arg{"audit-log-maxage", strconv.Itoa(cmp.Or(a.MaxAge, 30))}, Arg{"audit-log-maxbackup", strconv.Itoa(cmp.Or(a.MaxBackups, 10))}, Arg{"audit-log-maxsize", strconv.Itoa(cmp.Or(a.MaxSize, 100))})
 		c.ExtraVolumes = append(c.ExtraVolumes, Volume{Name: "audit-log", HostPath: path.Dir(log), MountPath: path.Dir(log), PathType: "DirectoryOrCreate"})
 	}
@@ -114,7 +114,7 @@ func APIServerFiles(k cluster.Kubernetes) (map[string][]byte, error) {
 	var err error
 	if p := k.Audit.Policy; len(p.Rules) > 0 {
 		p.APIVersion, p.Kind = "audit.k8s.io/v1", "Policy"
-		files[auditPolicyFile], err = marshalDocuments(p)
+		files[AuditPolicyFile], err = marshalDocuments(p)
 	}
 	if k.OIDC.Issuer != "" && err == nil {
 		files[AuthenticationFile], err = marshalDocuments(authenticationOf(k.OIDC))

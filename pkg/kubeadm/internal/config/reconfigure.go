@@ -14,6 +14,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/internal/yamltext"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // Repository returns the repository of the Kubernetes images.
@@ -87,9 +88,9 @@ func Replace(with []byte) Edit {
 	}
 }
 
-// KeepFeatureGates removes the feature gates from a component's configuration that desired does not have
-// with the same value.
-func KeepFeatureGates(desired []byte) Edit {
+// SetFeatureGates gives a component's configuration the feature gates of desired. With onlyRemove, it
+// omits those that it does not already have with the same value.
+func SetFeatureGates(desired []byte, onlyRemove bool) Edit {
 	return func(configuration *yaml.Node) (bool, error) {
 		var want, have struct {
 			Gates map[string]bool `yaml:"featureGates"`
@@ -97,12 +98,26 @@ func KeepFeatureGates(desired []byte) Edit {
 		if err := errors.Join(yaml.Unmarshal(desired, &want), configuration.Decode(&have)); err != nil {
 			return false, err
 		}
-		for name, on := range have.Gates {
-			if wanted, set := want.Gates[name]; !set || wanted != on {
-				delete(have.Gates, name)
+		for name, on := range want.Gates {
+			if had, set := have.Gates[name]; onlyRemove && (!set || had != on) {
+				delete(want.Gates, name)
 			}
 		}
-		return true, setKey(configuration, "featureGates", have.Gates)
+		return true, setKey(configuration, "featureGates", want.Gates)
+	}
+}
+
+// KeepEtcdArgs restores etcd's flags from a stored ClusterConfiguration, except those that the etcd of
+// the given Kubernetes version rejects.
+func KeepEtcdArgs(stored []byte, version string) Edit {
+	return func(configuration *yaml.Node) (bool, error) {
+		var was struct{ Etcd etcdSection }
+		if err := yaml.Unmarshal(stored, &was); err != nil {
+			return false, err
+		}
+		return true, setKey(EtcdPod.section(configuration), "extraArgs", slices.DeleteFunc(was.Etcd.Local.ExtraArgs, func(a Arg) bool {
+			return len(plan.GoneArguments([]plan.Argument{{Component: "etcd", Name: a.Name}}, version)) > 0
+		}))
 	}
 }
 

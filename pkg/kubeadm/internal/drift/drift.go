@@ -54,6 +54,9 @@ func (s Settings) addList(path string, list []any) {
 			name, named := v["name"].(string)
 			if !named {
 				name = strconv.Itoa(i)
+				if len(v) == 0 { // in an audit rule, this selects the core API group
+					s.add(path+"["+name+"]", "{}")
+				}
 			} else if len(v) > 1 {
 				v = maps.Clone(v)
 				delete(v, "name")

@@ -10,6 +10,7 @@ func TestDiff(t *testing.T) {
 		{"order of flags", "command: [a, --x=1, --y=2]", "command:\n- a\n- --y=2\n- '--x=1'", ""},
 		{"order of volumes", "v: [{name: a, p: 1}, {name: b, p: 2}]", "v: [{name: b, p: 2}, {name: a, p: 1}]", ""},
 		{"order of audit rules", "r: [{l: a}, {l: b}]", "r: [{l: b}, {l: a}]", "- r[0].l: a|+ r[0].l: b|- r[1].l: b|+ r[1].l: a"},
+		{"an empty element", "resources: [{}]", "", "- resources[0]: {}"},
 		{"null", "a: null", "", ""},
 		{"false is a value", "a: {b: false}", "", "- a.b: false"},
 		{"a flag without a value", "command: [a, --x]", "command: [a]", "- --x="},

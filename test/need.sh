@@ -47,14 +47,14 @@ ip                        iproute2               connects the test servers throu
 bird                      bird2                  runs the top-of-rack routers
 systemd-nspawn            systemd-container      runs the test servers
 ssh                       openssh-client         logs in to the test servers
+curl                      curl                   calls the web server in the demo
 tinyproxy                 tinyproxy-bin          runs the proxy of the test servers
 mkfs.ext4                 e2fsprogs              formats the test server disks
 swtpm                     swtpm                  emulates TPMs for the test servers
 mount                     mount                  mounts the test server disks
 unshare                   util-linux             creates namespaces for the test servers"
 bench="$e2e
-keepalived                keepalived             is a peer in the failover benchmark
-curl                      curl                   runs the health check of keepalived"
+keepalived                keepalived             is a peer in the failover benchmark"
 
 pages="
 chromium                  chromium               tests render the report in a browser

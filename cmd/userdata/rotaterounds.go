@@ -35,6 +35,7 @@ type secretRollout struct {
 
 	servers *remote.Cluster
 	secret  cluster.Secret
+	resumed bool
 }
 
 func (r *secretRollout) run(ctx context.Context, s cli.Streams) (err error) {
@@ -56,6 +57,9 @@ func (r *secretRollout) run(ctx context.Context, s cli.Streams) (err error) {
 		}
 	}
 	fmt.Fprintf(s.Out, "The new secret is in use on %s. Render the user-data again, and replace the copies stored at your provider.\n", count(len(members), "server"))
+	if r.resumed && len(r.skip) == 0 { // the file may be left from a rotation that finished long ago
+		fmt.Fprintln(s.Out, "This completed an earlier rotation, and created no secret. To replace the current secret, run userdata rotate --rollout again.")
+	}
 	if len(r.skip) > 0 {
 		fmt.Fprintf(s.Out, "Skipped: %s. Run userdata rotate --rollout again when they are back; until then, the other agents ignore them.\n", strings.Join(r.skip, ", "))
 	} else if old != "" {
@@ -105,17 +109,18 @@ func (r *secretRollout) loadSecret(ctx context.Context, s cli.Streams) (old stri
 	file := cmp.Or(r.files.secret, filepath.Join(dir, c.Metadata.Name+".secret"))
 	if _, encrypted := input.CutExtension(file, ".age"); encrypted {
 		fmt.Fprintf(s.Err, "Rolling out the secret in %s. No new secret is created.\n", file)
-	} else if old, err = file+".old", startRotation(s, file); err != nil {
+	} else if old, err = file+".old", r.start(s, file); err != nil {
 		return "", err
 	}
 	r.secret, err = r.files.readSecret(file, "specify it with --secret", cluster.ParseSecret)
 	return old, err
 }
 
-func startRotation(s cli.Streams, file string) error {
+func (r *secretRollout) start(s cli.Streams, file string) error {
 	if old, err := os.Stat(file + ".old"); err == nil {
 		if current, err := os.Stat(file); err != nil || !os.SameFile(old, current) {
 			fmt.Fprintf(s.Err, "Resuming the rotation to the secret in %s, because %[1]s.old exists. No new secret is created.\n", file)
+			r.resumed = true
 			return nil //nolint:nilerr // reading the secret reports it
 		}
 		if err := os.Remove(file + ".old"); err != nil { // an earlier run stopped before it wrote the new secret

@@ -54,7 +54,7 @@ func TestApply(t *testing.T) {
 	refused := bootstrap.Revision{Was: 3, Is: 3, Effect: change.NewCluster, Refused: "1 of 1 changes cannot be made",
 		Changes: []change.Change{{Path: "spec.servers.expect", Old: "1", New: "3", Effect: change.NewCluster, Why: "they voted"}}}
 	const changes = "Changes from spec revision 3:\n" +
-		"Can be applied to a running cluster with `bootstrap apply`, which restarts the agents:\n  spec.servers.controlPlanes: 1 -> 3\n      more places\nBoot two more.\n"
+		"Can be applied to a running cluster, which restarts the agents:\n  spec.servers.controlPlanes: 1 -> 3\n      more places\nBoot two more.\n"
 	for _, test := range []struct {
 		name   string
 		args   []string

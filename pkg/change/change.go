@@ -78,7 +78,7 @@ var titles = []struct {
 }{
 	{NewCluster, "Cannot be applied to a running cluster:"},
 	{NewServers, "Applies only to servers that boot with new user-data:"},
-	{Apply, "Can be applied to a running cluster with `bootstrap apply`, which restarts the agents:"},
+	{Apply, "Can be applied to a running cluster, which restarts the agents:"},
 }
 
 // Text tells changes to a person.

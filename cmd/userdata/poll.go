@@ -122,7 +122,11 @@ func withTimeout(ctx context.Context, d time.Duration) (context.Context, context
 
 // until polls until the verdict is final, and logs the progress. goal describes a finished server.
 func (p *poller) until(ctx context.Context, w io.Writer, goal string, judge func(follow.Status) follow.Progress) (follow.Progress, error) {
-	const mostPending = 5
+	const (
+		mostPending  = 5
+		agentRestart = 15 * time.Second // expected after an apply, so not worth an error message
+	)
+	var answered time.Time
 	log := progressLog{w: w, start: time.Now(), printed: map[string]time.Time{}}
 	progress := follow.Progress{State: follow.Running}
 	lines := []string{"no server has responded"}
@@ -130,6 +134,7 @@ func (p *poller) until(ctx context.Context, w io.Writer, goal string, judge func
 		status, err := p.status(ctx)
 		p.servers.Progress = nil // the log explains later searches
 		if err == nil {
+			answered = time.Now()
 			if progress = judge(status); progress.State != follow.Running {
 				return progress, nil
 			}
@@ -137,7 +142,9 @@ func (p *poller) until(ctx context.Context, w io.Writer, goal string, judge func
 			log.print(lines)
 		} else if ctx.Err() == nil && !errors.Is(err, remote.ErrHostKeyChanged) {
 			lines = strings.Split(err.Error(), "\n")
-			log.print(lines)
+			if time.Since(answered) > agentRestart {
+				log.print(lines)
+			}
 		}
 		if err := p.pause(ctx, err); ctx.Err() != nil {
 			return progress, fmt.Errorf("%w: %s", context.Cause(ctx), strings.Join(lines, "\n  "))

@@ -298,3 +298,15 @@ func TestContainerTrial(t *testing.T) {
 		})
 	}
 }
+
+func TestLastError(t *testing.T) {
+	for log, want := range map[string]string{
+		`E1228 05:06:01.1 7 run.go:72] "command failed" err="unknown tls version \"x\""`: "unknown tls version 'x'",
+		"flag provided but not defined: -x\nUsage:\n  etcd [flags]\n":                    "flag provided but not defined: -x",
+		"starting\ncannot reach https://me:hunter2@host\n":                               "cannot reach https://REDACTED@host",
+	} {
+		if got := lastError(log); got != want {
+			t.Errorf("got %q, expected %q", got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -227,7 +228,10 @@ func lastError(log string) string {
 	}
 	const longest = 300
 	last = drift.HideCredentials(klogHeader.ReplaceAllString(last, ""))
-	return last[:min(len(last), longest)]
+	if inner, err := strconv.Unquote(strings.TrimPrefix(last, `"command failed" err=`)); err == nil {
+		last = inner
+	}
+	return strings.ReplaceAll(last[:min(len(last), longest)], `"`, "'") // the caller quotes it
 }
 
 var (

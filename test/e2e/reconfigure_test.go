@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -84,7 +86,7 @@ func (c *formation) kubeletSettings(s *rig.Server) string {
 }
 
 func TestReconfigure(t *testing.T) {
-	long(t, "it restarts every component several times, 20 minutes")
+	long(t, "it restarts every component several times, 30 minutes")
 	o := lives(t, shape{controlPlanes: 1, workers: 1}).operator()
 	o.expectNoDrift()
 	for _, phase := range []struct {
@@ -177,6 +179,39 @@ func testUpgradeWithConfiguration(o *operator) {
 	for _, s := range o.servers {
 		o.contains(o.kubeletSettings(s), `"maxPods":120`)
 		o.contains(o.sh(s, "curl -s http://127.0.0.1:10249/configz"), "19m0s")
+	}
+}
+
+// The configuration outlives the restore of an older snapshot, and reaches servers with older user-data.
+func TestReconfigurationLasts(t *testing.T) {
+	long(t, "a restore and three joins, 10 minutes")
+	o := lives(t, shape{controlPlanes: 1}).operator()
+	o.expectNoDrift()
+	k, cp := &o.file.Spec.Kubernetes, o.servers[0]
+	founding, err := os.ReadFile(filepath.Join(o.rig.Dir(), "cluster.yaml"))
+	o.must(err)
+	o.sh(cp, `cp "$(bootstrap snapshot)" /root/before.age`)
+	k.Audit.Policy.Rules = []cluster.AuditRule{{Level: "None"}}
+	k.Kubelet["cpuManagerPolicy"], k.Kubelet["kubeReserved"], k.KubeProxy["configSyncPeriod"] = "static", map[string]any{"cpu": "100m"}, "17m0s"
+	o.awaitReconfigured(o.save())
+
+	o.sh(cp, "systemctl stop kubelet; pkill -KILL -x etcd; bootstrap restore --from /root/before.age --yes")
+	o.eventually(5*time.Minute, "kubeadm's ConfigMaps to be repaired", func() error {
+		_, err := o.rig.Kubectl(o.ctx, "-n", "kube-system", "get", "configmap", "muster-configuration")
+		return err
+	})
+	o.file.Spec.Servers.ControlPlanes = 3
+	output := o.save()
+	o.join(string(founding), "cp2", "cp3", "w1")
+	o.awaitReady(6 * time.Minute)
+	o.awaitReconfigured(output)
+	o.expectNoDrift()
+	for _, s := range o.servers {
+		o.contains(o.sh(s, "cat /var/lib/kubelet/cpu_manager_state; curl -s http://127.0.0.1:10249/configz"), `"static"`, "17m0s")
+	}
+	o.contains(o.sh(o.servers[2], "pgrep -a kube-apiserver"), "--audit-policy-file")
+	if turns := o.kubectl("-n", "kube-system", "get", "configmap", "muster-upkeep", "-o", "yaml"); strings.Count(turns, "reconfiguration.") != 1 {
+		t.Errorf("a server that joined took a turn:\n%s", turns)
 	}
 }
 

@@ -67,6 +67,8 @@ type Progress struct {
 const (
 	// probeGrace limits the wait for the first probe, which never runs in some clusters.
 	probeGrace = 2 * time.Minute
+	// restartGrace hides remedies for "unreachable" servers whose agents are only restarting after an apply.
+	restartGrace = 30 * time.Second
 	// silenceLimit is long enough for a bare-metal server to reboot.
 	silenceLimit = 15 * time.Minute
 )
@@ -148,6 +150,9 @@ func rolledBack(m member.Status) string {
 // remaining returns what a server still has to do, and whether it is only waiting for its turn.
 func remaining(m member.Status, revision uint64) (why string, queued bool) {
 	u := m.Upkeep
+	if (u.State == member.UpkeepWaiting || u.State == member.UpkeepNext) && m.Time.Sub(u.Since) < restartGrace {
+		u.Detail = ""
+	}
 	switch {
 	case isSilent(m):
 		return notReady(m), false

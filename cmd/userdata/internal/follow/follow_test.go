@@ -82,3 +82,13 @@ func TestFormation(t *testing.T) {
 		}
 	}
 }
+
+func TestEarlyWaitReasonsAreHidden(t *testing.T) {
+	for waited, want := range map[time.Duration]string{5 * time.Second: "upgrade (waiting)", time.Minute: "upgrade (waiting): cp1 is unreachable"} {
+		m := member.Status{Time: time.Now()}
+		m.Upkeep = member.UpkeepStatus{Task: member.TaskUpgrade, State: member.UpkeepWaiting, Since: m.Time.Add(-waited), Detail: "cp1 is unreachable"}
+		if got, _ := remaining(m, 0); got != want {
+			t.Errorf("after %s: got %q, want %q", waited, got, want)
+		}
+	}
+}

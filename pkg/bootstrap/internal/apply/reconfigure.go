@@ -22,7 +22,7 @@ import (
 
 // Limits of the drift check. Each server runs kubeadm several times.
 const (
-	driftTimeout  = 20 * time.Second
+	driftTimeout  = 90 * time.Second // a server that is off fails within seconds
 	driftParallel = 100
 	maxDiffLines  = 200 // for each object
 	maxDiffs      = 20  // for each server, and in the text
@@ -72,7 +72,7 @@ func (a *Applier) planReconfiguration(ctx context.Context, r *Revision, was, is 
 		}
 	}
 	if cause != nil {
-		r.Next = append(r.Next, fmt.Sprintf("Warning: cannot check %s for manual changes (%s). A server that is unreachable, or whose agent is from an earlier release, is reconfigured when it returns or is upgraded.",
+		r.Next = append(r.Next, fmt.Sprintf("Warning: cannot check %s for manual changes (%s). A configuration change overwrites them there too. Repeat the dry run when the server responds and runs the current agent.",
 			listNames(unchecked), session.Sanitise(cause.Error(), 300)))
 	}
 	if !reconfigures || r.Refused != "" {

@@ -89,7 +89,7 @@ func (o *runOptions) run(ctx context.Context, s cli.Streams, args []string) erro
 	if o.conn.on != "" {
 		need = remote.AnyServer
 	} else if !anywhere {
-		return cli.Wrong(fmt.Errorf("%q is not a cluster-wide command: select a server with --on NAME, before the command", args[0]))
+		return cli.Wrong(fmt.Errorf("%q is not a cluster-wide command: check the spelling, or select a server with --on NAME, before the command", args[0]))
 	}
 	servers, err := o.conn.open(s)
 	if err != nil {

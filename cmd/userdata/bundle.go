@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/mustermetal/muster/cmd/userdata/internal/remote"
@@ -20,6 +21,10 @@ type bundle struct {
 	name    string
 	files   map[string][]byte // by path, relative to the cluster file
 }
+
+// controlPlaneSetting matches the warnings that can predict a rollback. They are not errors for a running
+// cluster, because earlier releases accepted such files.
+var controlPlaneSetting = regexp.MustCompile(`^spec\.kubernetes\.(apiServer|controllerManager|scheduler|etcd|featureGates|audit|oidc)`)
 
 func readBundle(s cli.Streams, file, lockFile string) (bundle, error) {
 	name, data, err := readCluster(s, file)
@@ -43,6 +48,11 @@ func readBundle(s cli.Streams, file, lockFile string) (bundle, error) {
 	if problems = append(problems, more...); cluster.Err(problems) != nil {
 		show(s.Err, problems)
 		return b, errReported
+	}
+	for _, p := range problems {
+		if controlPlaneSetting.MatchString(p.Path) {
+			show(s.Err, []cluster.Problem{p})
+		}
 	}
 	if len(problems) > 0 { // every kubelet setting has a warning, which would bury the changes
 		fmt.Fprintf(s.Err, "note: %s has %s; see userdata check --join\n", name, count(len(problems), "warning"))

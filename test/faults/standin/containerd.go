@@ -17,6 +17,10 @@ import (
 
 // containerd listens and says so to systemd.
 func containerd() error {
+	if len(os.Args) > 1 && os.Args[1] == "--version" { // must not take the daemon's socket
+		_, err := os.Stdout.WriteString("containerd github.com/containerd/containerd/v2 v2.3.8\n")
+		return err
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := os.MkdirAll(filepath.Dir(layout.Containerd), 0o711); err != nil {

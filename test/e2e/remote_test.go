@@ -42,25 +42,36 @@ func TestRemote(t *testing.T) {
 
 type remoteOperator struct{ *operator }
 
-// formRemotely starts userdata wait before it powers the servers on.
 func formRemotely(t *testing.T) remoteOperator {
-	c, userdata := begin(t, testImage(t)), binary(t, "userdata")
-	w, err := c.rig.AddWorkstation(c.ctx, userdata)
+	c := begin(t, testImage(t))
+	c.addRemoteCluster(rig.Cluster{Servers: 4, ControlPlanes: 3})
+	return c.bootRemotely()
+}
+
+// addRemoteCluster adds the workstation, and servers that accept its SSH key. They stay off.
+func (c *formation) addRemoteCluster(spec rig.Cluster) {
+	userdata := binary(c.t, "userdata")
+	_, err := c.rig.AddWorkstation(c.ctx, userdata)
 	c.must(err)
 	key := strings.TrimSpace(c.operate("cat " + rig.PublicKey))
-	c.servers, err = c.rig.AddCluster(c.ctx, userdata, rig.Cluster{Servers: 4, ControlPlanes: 3, Spec: []string{"ssh: {authorizedKeys: [" + key + "]}"}})
+	spec.Spec = append(spec.Spec, "ssh: {authorizedKeys: ["+key+"]}")
+	c.servers, err = c.rig.AddCluster(c.ctx, userdata, spec)
 	c.must(err)
+}
+
+// bootRemotely starts userdata wait before it powers the servers on.
+func (c *formation) bootRemotely() remoteOperator {
 	var progress strings.Builder
-	wait := w.Command(c.ctx, "userdata", "wait", "--timeout", "10m")
+	wait := c.rig.Workstation().Command(c.ctx, "userdata", "wait", "--timeout", "10m")
 	wait.Stdout, wait.Stderr = &progress, &progress
 	c.must(wait.Start())
 	c.bootAll()
-	err = wait.Wait()
-	t.Logf("$ userdata wait\n%s", &progress)
+	err := wait.Wait()
+	c.t.Logf("$ userdata wait\n%s", &progress)
 	c.must(err)
 	c.operate("userdata kubeconfig --user alice")
-	if nodes := c.operate("kubectl get nodes"); strings.Count(nodes, " Ready ") != 4 {
-		t.Fatal("userdata wait returned before all four nodes were Ready")
+	if nodes := c.operate("kubectl get nodes"); strings.Count(nodes, " Ready ") != len(c.servers) {
+		c.t.Fatal("userdata wait returned before all nodes were Ready")
 	}
 	return remoteOperator{c.operator()}
 }

@@ -6,6 +6,11 @@ import "fmt"
 // that is written before the server is added.
 func Place(index int) *Server { return new(Rig).server(serverState{Index: index}) }
 
+// LANPlace is Place for the LAN.
+func LANPlace(index int) *Server {
+	return (&Rig{state: state{Network: LAN}}).server(serverState{Index: index})
+}
+
 // LANInventory returns an inventory, for userdata init, of the first servers on the LAN.
 func LANInventory(names []string) []byte {
 	csv := []byte("name,address,mac\n")

@@ -154,6 +154,12 @@ func (s *Server) SetUserData(b []byte) error {
 	return s.rig.metadata.Put(s.told(b))
 }
 
+// AddAddress gives the server's interface another address, from its next boot on. The metadata
+// does not list the address, and the routers have none in its subnet.
+func (s *Server) AddAddress(a netip.Prefix) error {
+	return s.rig.updateServer(s.Name, func(st *serverState) { st.ExtraAddresses = append(st.ExtraAddresses, a) })
+}
+
 // FailMetadata makes the metadata service fail this server; the zero Fault ends it.
 func (s *Server) FailMetadata(f metadata.Fault) error { return s.rig.metadata.Fail(s.Name, f) }
 
@@ -233,6 +239,9 @@ func (s *Server) configure(cgroups []string) error {
 		if l.Addr.Is6() {
 			c.Wire = append(c.Wire, ip("-n", s.machine(), "-6", "route", "add", "default", "via", l.Gateway.String()))
 		}
+	}
+	for _, a := range s.current().ExtraAddresses {
+		c.Wire = append(c.Wire, addAddress(s.machine(), "eth0", a))
 	}
 	if s.Public.IsValid() {
 		// As providers do it: the private networks through the private gateway, and

@@ -3,6 +3,7 @@ package rig
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"os"
 	"path/filepath"
 
@@ -39,7 +40,8 @@ type serverState struct {
 	Unplugged  bool            `json:"unplugged"`
 	Supervisor machine.Process `json:"supervisor"`
 
-	KernelArgument string `json:"kernelArgument,omitempty"`
+	KernelArgument string         `json:"kernelArgument,omitempty"`
+	ExtraAddresses []netip.Prefix `json:"extraAddresses,omitempty"`
 }
 
 func loadState(dir string) (state, error) {

@@ -105,7 +105,7 @@ func (f fakeDirectory) Start(ctx context.Context, run DirectoryRun) error {
 // locked.
 func (f fakeDirectory) answers() error {
 	b := f.s.world.book
-	if b.lost || f.s.generation != b.generation {
+	if b.lost || f.s.isolated() || f.s.generation != b.generation {
 		return fmt.Errorf("the directory does not answer: generation %d runs here", f.s.generation)
 	}
 	return nil

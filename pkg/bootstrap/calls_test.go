@@ -24,7 +24,7 @@ func (c fakeCalls) to(ctx context.Context, p agent.Peer) (*Server, agent.Caller,
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	for _, s := range c.w.servers {
-		if s.address == p.Address && s.running && c.self.running {
+		if s.address == p.Address && s.running && c.self.running && c.self.reaches(s) {
 			return s.server(), agent.Caller{Inst: c.self.inst, HW: c.self.state.Hardware.HW, Address: c.self.address}, nil
 		}
 	}

@@ -116,6 +116,9 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 	w.mu.Lock()
 	s.starts++
 	w.mu.Unlock()
+	if w.onStart != nil {
+		w.onStart(s, spec)
+	}
 	m := Machine{
 		Cluster: spec, Log: slog.New(slog.DiscardHandler), Notify: func(string) {}, Now: s.now,
 		Metadata: s, Network: s, Firewall: fakeFirewall{s}, Host: s, Journal: s, Kubernetes: s, Authority: fakeAuthority{s}, Addons: fakeAddons{s}, Assigner: fakeAssigner{}, Directory: fakeDirectory{s}, Speaker: fakeSpeaker{s}, Link: fakeLink{s}, Health: s, Clock: s, Outward: &s.outside, Revisions: fakeRevisions{s, spec}, Encryption: fakeEncryption{s}, Upkeep: s.upkeep(), TPM: fakeTPM{s}, Allowlist: fakeAllowlist{s}, Doctor: &s.doctor,

@@ -54,7 +54,7 @@ func (s *testServer) EtcdMembers(context.Context) ([]plan.EtcdMember, error) {
 	defer s.world.mu.Unlock()
 	var out []plan.EtcdMember
 	for _, x := range s.world.etcdVoters() {
-		m := plan.EtcdMember{ID: uint64(x.address.As4()[3]), Name: x.name, Address: x.address, Answers: x.running, Healthy: x.running}
+		m := plan.EtcdMember{ID: uint64(x.address.As4()[3]), Name: x.name, Address: x.address, Answers: x.running && s.reaches(x), Healthy: x.running && !x.isolated() && !s.isolated()}
 		if m.Learner = s.behind == x.name; m.Learner && !s.knowsLearner {
 			continue
 		}

@@ -115,6 +115,9 @@ func (s *testServer) Join(ctx context.Context, _ plan.Node, j plan.Join) error {
 		return Permanent(errors.New("a node that muster did not make"))
 	}
 	if j.ControlPlane {
+		if s.world.onJoin != nil {
+			s.world.onJoin(s)
+		}
 		if err := s.mayJoin(); err != nil {
 			return err
 		}
@@ -202,7 +205,7 @@ func (s *testServer) Resume(context.Context) error {
 func (s *testServer) Healthy(context.Context) error {
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()
-	if !s.healthy {
+	if !s.healthy || s.isolated() {
 		return errors.New("connection refused")
 	}
 	return nil
@@ -210,6 +213,9 @@ func (s *testServer) Healthy(context.Context) error {
 func (s *testServer) NodeState(_ context.Context, name string) (plan.NodeState, error) {
 	s.world.mu.Lock()
 	defer s.world.mu.Unlock()
+	if s.isolated() {
+		return plan.NodeState{}, errors.New("no route to host")
+	}
 	if s.nodeDeleted {
 		return plan.NodeState{Missing: true}, nil
 	}

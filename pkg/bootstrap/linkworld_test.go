@@ -31,6 +31,9 @@ const (
 	handoverTime = 500 * time.Millisecond
 )
 
+// missingInterface is the name of an interface that no server has.
+const missingInterface = "bond9"
+
 type fakeLink struct{ s *testServer }
 
 func (f fakeLink) with(do func(*linkProcess)) {
@@ -115,7 +118,9 @@ func (f fakeLink) Status(ctx context.Context) (status member.LinkStatus, err err
 		l.polls++
 		add := func(a netip.Addr, service string) {
 			one := member.LinkAddress{Address: a, Service: service, State: member.LinkStandby, Holder: f.s.world.linkHolder(a)}
-			if one.Holder == f.s.name {
+			if l.plan.Interface == missingInterface {
+				one.State, one.Detail = member.LinkNoInterface, "there is no interface "+missingInterface
+			} else if one.Holder == f.s.name {
 				one.State = member.LinkHeld
 			} else if !f.s.fitFor(a) {
 				one.State = member.LinkUnfit
@@ -134,7 +139,7 @@ func (f fakeLink) Status(ctx context.Context) (status member.LinkStatus, err err
 
 func (s *testServer) fitFor(a netip.Addr) bool {
 	p := s.link.plan
-	return p != nil && (slices.Contains(p.ElasticIPs, a) && s.healthy && !s.link.withheld ||
+	return p != nil && p.Interface != missingInterface && (slices.Contains(p.ElasticIPs, a) && s.healthy && !s.link.withheld ||
 		slices.ContainsFunc(p.Services, func(one plan.ServiceAddress) bool { return one.Prefix.Addr() == a }))
 }
 

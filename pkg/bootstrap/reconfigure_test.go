@@ -31,7 +31,7 @@ func (r fakeReconfigurer) enter(what string, stage plan.ReconfigurationStage) er
 	revision := r.revision()
 	return r.f.do(what, func(u *upkept) {
 		if u.configuration = (plan.Reconfiguration{Revision: revision, Stage: stage}); stage == plan.ReconfigureDone {
-			r.f.s.world.named("cp1").upkept.published = revision
+			r.publish(revision)
 		}
 	})
 }
@@ -59,19 +59,31 @@ func (r fakeReconfigurer) Skip(context.Context, plan.Node) error {
 }
 
 func (r fakeReconfigurer) Start(context.Context, plan.Node) error {
+	desired := r.desired()
+	_ = r.f.do("", func(u *upkept) { u.configuring = desired })
 	return r.enter("configure", plan.ReconfigureApplying)
 }
 
-func (r fakeReconfigurer) Continue(ctx context.Context, n plan.Node) error {
+// Continue finishes the revision that Start recorded, even if the spec has changed since.
+func (r fakeReconfigurer) Continue(ctx context.Context, _ plan.Node) error {
 	if err := session.Sleep(ctx, time.Minute); err != nil {
 		return err
 	}
-	desired := r.desired()
-	if args := desired.APIServer.ExtraArgs; len(args) > 0 && args[0].Name == "broken" {
-		return r.enter("", plan.ReconfigureRolledBack)
+	return r.f.do("", func(u *upkept) {
+		if args := u.configuring.APIServer.ExtraArgs; len(args) > 0 && args[0].Name == "broken" {
+			u.configuration.Stage = plan.ReconfigureRolledBack
+			return
+		}
+		u.configured, u.configuration.Stage = u.configuring, plan.ReconfigureDone
+		r.publish(u.configuration.Revision)
+	})
+}
+
+// publish writes kubeadm's ConfigMaps, which only a control plane can do. The world is locked.
+func (r fakeReconfigurer) publish(revision int) {
+	if r.f.s.name[0] == 'c' {
+		r.f.s.world.named("cp1").upkept.published = revision
 	}
-	_ = r.f.do("", func(u *upkept) { u.configured = desired })
-	return r.Skip(ctx, n)
 }
 
 func (r fakeReconfigurer) JoinUpgrade(context.Context, plan.Node, string) error {

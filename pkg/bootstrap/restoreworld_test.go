@@ -242,9 +242,10 @@ func (w *world) wipe(name string) {
 // disaster is the loss of all control planes, and the restore that follows.
 type disaster struct {
 	on        string
-	from      *archive      // nil for the server's own data
-	newServer bool          // on was reinstalled
-	cutAfter  time.Duration // it loses power once more, so long after the order
+	from      *archive          // nil for the server's own data
+	newServer bool              // on was reinstalled
+	cutAfter  time.Duration     // it loses power once more, so long after the order
+	installed func(*testServer) // if set, is called before the new server boots
 }
 
 // survive returns when the restore is done and the other control planes are back with their disks.
@@ -257,7 +258,9 @@ func (w *world) survive(d disaster, planes []string) {
 	}
 	if d.newServer {
 		life.Replaces = w.named(d.on).inst
-		w.wipe(d.on)
+		if w.wipe(d.on); d.installed != nil {
+			d.installed(w.named(d.on))
+		}
 	}
 	s := w.named(d.on)
 	life.Inst, life.Address = s.inst, s.address

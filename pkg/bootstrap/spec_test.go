@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -110,6 +111,9 @@ func (f fakeRevisions) Check(text string) error {
 func (f fakeRevisions) Keep(spec member.Spec) (bool, error) {
 	if err := f.Check(spec.Text); err != nil {
 		return false, err
+	}
+	if f.s.diskFull.Load() {
+		return false, syscall.ENOSPC
 	}
 	before := f.s.follows(f.own)
 	f.s.world.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"time"
 
@@ -38,7 +39,8 @@ type upkept struct {
 	snapshots        []member.Snapshot
 	configuration    plan.Reconfiguration
 	configured       cluster.Kubernetes
-	published        int // on cp1, for the cluster
+	configuring      cluster.Kubernetes // as of the start of the latest reconfiguration
+	published        int                // on cp1, for the cluster
 	large            *largeDatabase
 }
 
@@ -112,8 +114,11 @@ func (f fakeUpkeep) GoOn(ctx context.Context, _ plan.Node) error {
 	if u := f.get(); u.bad == u.last.To {
 		return f.do("", func(u *upkept) { u.last.Stage, u.last.Why = plan.UpgradeReturned, "the kubelet ends" })
 	}
-	f.s.world.runs(f.get().last.To, "")
-	return f.do("", func(u *upkept) { u.last.Stage, u.version = plan.UpgradeDone, u.last.To })
+	return f.do("", func(u *upkept) {
+		if u.last.Stage, u.version = plan.UpgradeDone, u.last.To; f.s.name[0] == 'c' {
+			f.s.world.recordVersion(u.version)
+		}
+	})
 }
 
 func (f fakeUpkeep) Boot() string { return fmt.Sprint(f.get().boots) }
@@ -186,4 +191,13 @@ func (c fakeCalls) Upkeep(ctx context.Context, p agent.Peer, r agent.UpkeepReque
 }
 func (c fakeCalls) Snapshots(ctx context.Context, p agent.Peer, r agent.SnapshotsRequest) ([]member.Snapshot, error) {
 	return reach(ctx, c, p, func(s *Server, from agent.Caller) ([]member.Snapshot, error) { return s.Snapshots(ctx, from, r) })
+}
+
+var versionLine = regexp.MustCompile(`(?m)^kubernetesVersion: .*\n`)
+
+// recordVersion changes only the version in kubeadm-config, as kubeadm upgrade does. The world is locked.
+func (w *world) recordVersion(version string) {
+	was := w.book.configMaps[session.KubeadmConfigMap]
+	text := "kubernetesVersion: " + version + "\n" + versionLine.ReplaceAllString(was.data[session.KubeadmConfigKey], "")
+	w.book.configMaps[session.KubeadmConfigMap] = versioned{map[string]string{session.KubeadmConfigKey: text}, was.version + 1}
 }

@@ -51,11 +51,19 @@ type world struct {
 	did           []string    // by upkeep, in order
 	removed       string      // instance that was removed from the directory
 	turns         turnsWorld
+
+	// onStart and onJoin, if set, are called when an agent starts and when a control plane runs kubeadm join.
+	onStart func(*testServer, cluster.Cluster)
+	onJoin  func(*testServer)
 }
 
 // testServer is one server with its disk.
 type testServer struct {
 	database fakeDatabase
+
+	// A server reaches no peer while a switch has failed, or while its own settings cut it off.
+	partitioned, cutOff atomic.Bool
+	diskFull            atomic.Bool // nothing can be written to /var/lib/muster
 
 	world   *world
 	heard   chan struct{} // a change of gossip, until it is read
@@ -197,6 +205,10 @@ func (s *testServer) agent() *Agent { return s.currentRun.Load() }
 // while an agent starts.
 func (s *testServer) server() *Server { return s.connected.Load() }
 
+func (s *testServer) isolated() bool { return s.partitioned.Load() || s.cutOff.Load() }
+
+func (s *testServer) reaches(p *testServer) bool { return s == p || !s.isolated() && !p.isolated() }
+
 // gossip wakes whoever watches the roll call.
 func (w *world) gossip() {
 	if w.turns.quiet.Load() {
@@ -313,7 +325,7 @@ func (s *testServer) Peers() []Peer {
 	defer s.world.mu.Unlock()
 	out := make([]Peer, 0, len(s.world.servers))
 	for _, p := range s.world.servers {
-		if p.running && (p == s || p.Enrolled() || !s.keys.State().Shut()) {
+		if p.running && s.reaches(p) && (p == s || p.Enrolled() || !s.keys.State().Shut()) {
 			f := p.flags
 			f.Eligible = p.name[0] == 'c'
 			out = append(out, Peer{Inst: p.inst, HW: p.state.Hardware.HW, Address: p.address, Switch: p.device.Switch, Flags: f})

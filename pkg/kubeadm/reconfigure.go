@@ -59,7 +59,7 @@ const reconfigurationFileVersion = 1
 
 func (r *Reconfigurer) load() (*reconfigurationFile, error) {
 	f := &reconfigurationFile{}
-	data, err := os.ReadFile(r.path(layout.Configuration))
+	data, err := r.loadState(layout.Configuration)
 	if err == nil {
 		err = json.Unmarshal(data, f)
 	}
@@ -78,7 +78,7 @@ func (r *Reconfigurer) save(f *reconfigurationFile) error {
 	if err != nil {
 		return err
 	}
-	return r.put(layout.Configuration, append(data, '\n'), 0o600)
+	return r.saveState(layout.Configuration, append(data, '\n'), f.Why != "")
 }
 
 // State returns the latest reconfiguration, or the zero value if there was none.
@@ -237,6 +237,8 @@ func (r *Reconfigurer) Continue(ctx context.Context, n plan.Node) error {
 		return err
 	case f.Stage == plan.ReconfigureRollingBack:
 		return r.rollBack(ctx, n, f)
+	case r.reverted(f):
+		err = fatal{errors.New("the agent restarted during a rollback that it could not record; check the free space in " + layout.State)}
 	case len(f.Images) > 0:
 		err = r.pullImage(ctx, f.Images[0])
 		f.Images = f.Images[1:]
@@ -258,6 +260,12 @@ func (r *Reconfigurer) Continue(ctx context.Context, n plan.Node) error {
 		return err
 	}
 	return r.save(f)
+}
+
+// reverted reports whether a component that has passed its trial has its former files again.
+func (r *Reconfigurer) reverted(f *reconfigurationFile) bool {
+	former := func(path string) bool { return !r.hasFile(path, f.Desired[path]) && r.hasFile(path, f.Former[path]) }
+	return slices.ContainsFunc(f.Touched, func(c string) bool { return c != f.Component && slices.ContainsFunc(filesOf(c), former) })
 }
 
 func (r *Reconfigurer) pullImage(ctx context.Context, image string) error {

@@ -33,6 +33,7 @@ type Upgrades struct {
 		file    fs.FileInfo
 		version string
 	}
+	unsaved unsavedState
 
 	// Tests have their own; nil: API server, etcd and node of this server.
 	healthy func(ctx context.Context) error
@@ -73,7 +74,7 @@ func (u *Upgrades) Last() (plan.UpgradeState, error) {
 
 // Forget removes what is left of the last upgrade.
 func (u *Upgrades) Forget() error {
-	return errors.Join(u.removeWayBack(), os.RemoveAll(u.path(layout.KubernetesUpgrade)))
+	return errors.Join(u.removeWayBack(), u.removeState(layout.KubernetesUpgrade))
 }
 
 // Begin writes down that this server goes to a version, with the way back. Nothing has

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/layout"
@@ -34,7 +33,7 @@ type upgradeFile struct {
 const upgradeFileVersion = 1
 
 func (u *Upgrades) read() (*upgradeFile, error) {
-	data, err := os.ReadFile(u.path(layout.KubernetesUpgrade))
+	data, err := u.loadState(layout.KubernetesUpgrade)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -57,5 +56,5 @@ func (u *Upgrades) write(f upgradeFile) error {
 	if err != nil {
 		return fmt.Errorf("encoding the Kubernetes upgrade state: %w", err)
 	}
-	return u.put(layout.KubernetesUpgrade, append(data, '\n'), 0o600)
+	return u.saveState(layout.KubernetesUpgrade, append(data, '\n'), f.Why != "" || f.Tries > 0)
 }

@@ -22,6 +22,9 @@ const (
 // ErrNoRoom is wrapped by the error of a check that found too little space.
 var ErrNoRoom = errors.New("not enough disk space")
 
+// IsFull reports whether a write failed because the file system or a quota is full.
+func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+
 // Disk is a file system at one moment. Sizes are in bytes.
 type Disk struct {
 	Path           string // for messages

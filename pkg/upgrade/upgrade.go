@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/mustermetal/muster/pkg/internal/diskspace"
 )
 
 // Units are the agent's unit and the directory's.
@@ -53,6 +56,7 @@ const (
 	pollEvery   = time.Second
 	maxCrashes  = 3 // as many, and it is not waited for
 	tryDeadline = time.Minute
+	recordEvery = 15 * time.Second // while the disk is full
 )
 
 // Run goes on with the order on the disk until it is over. Power may be lost
@@ -62,6 +66,7 @@ func (e Exchange) Run(ctx context.Context) error {
 	if err != nil || o == nil {
 		return err
 	}
+	e.Write = makingRoom(e.Write, filepath.Join(e.Candidates, o.To))
 	for !o.Stage.Over() {
 		next, err := e.step(ctx, *o)
 		if ctx.Err() != nil {
@@ -75,7 +80,7 @@ func (e Exchange) Run(ctx context.Context) error {
 			e.Log.Warn("the new agent failed", "stage", o.Stage, "sha256", o.To, "error", err)
 		}
 		o.Stage, o.Since = next, e.Now()
-		if err := o.Write(e.Path, e.Write); err != nil {
+		if err := e.record(ctx, *o); err != nil {
 			return err
 		}
 		e.Log.Info("agent upgrade", "stage", o.Stage, "from", o.From, "to", o.To)
@@ -83,12 +88,51 @@ func (e Exchange) Run(ctx context.Context) error {
 	return nil
 }
 
+// makingRoom returns a write that removes the cached copy of the new agent if the disk is full. That copy
+// has been staged before the first write, and can be downloaded again.
+func makingRoom(write WriteFile, cached string) WriteFile {
+	return func(path string, data []byte, perm fs.FileMode) error {
+		err := write(path, data, perm)
+		if diskspace.IsFull(err) && os.Remove(cached) == nil {
+			return write(path, data, perm)
+		}
+		return err
+	}
+}
+
+// record saves the order. Only the outcome waits for disk space, because an untested or broken agent must
+// not stay in place. Exiting instead would repeat a stage, and restart the agent, every few seconds.
+func (e Exchange) record(ctx context.Context, o Order) error {
+	for {
+		err := o.Write(e.Path, e.Write)
+		if !diskspace.IsFull(err) {
+			return err
+		}
+		e.Log.Warn("cannot record the agent upgrade; free up disk space", "stage", o.Stage, "error", err)
+		if !o.Stage.Over() {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(recordEvery):
+		}
+	}
+}
+
 // step does one stage and says which is next. With an error the next one leads back,
 // or ends it where nothing was changed yet.
 func (e Exchange) step(ctx context.Context, o Order) (Stage, error) {
+	// After a full disk, the recorded stage can be behind the program that is in place.
+	inPlace, _ := Sum(e.Program) // an unreadable program is neither
+	if inPlace == o.From && (o.Stage == Trial || o.Stage == Directory) {
+		return RollBack, errors.New("the previous agent was restored while the disk was full; see journalctl -u muster-upgrade")
+	}
 	switch o.Stage {
 	case Install:
-		if err := e.check(ctx, o); err != nil {
+		if err := e.check(ctx, o); err != nil && inPlace == o.To {
+			return RollBack, err
+		} else if err != nil {
 			return RolledBack, err
 		}
 		if err := e.install(filepath.Join(e.Candidates, o.To), o.To, o.Env); err != nil {
@@ -147,6 +191,7 @@ func (e Exchange) install(from, sum, env string) error {
 	if err := os.Rename(e.Part, e.Program); err != nil {
 		return err
 	}
+	_ = os.Remove(e.Part) // rename keeps it if both are links to one file
 	return syncDir(filepath.Dir(e.Program))
 }
 
@@ -158,6 +203,11 @@ func (e Exchange) stage(from, sum string) (err error) {
 	}
 	defer in.Close()
 	_ = os.Remove(e.Part) // one that runs cannot be written to
+	if from == e.Former {
+		if have, _ := Sum(from); have == sum && os.Link(from, e.Part) == nil {
+			return nil // a rollback must not need space for a copy
+		}
+	}
 	out, err := os.OpenFile(e.Part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o755)
 	if err != nil {
 		return fmt.Errorf("installing the agent: %w", err)

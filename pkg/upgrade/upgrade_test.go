@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -308,4 +309,48 @@ func TestNoOrder(t *testing.T) {
 	if err := s.exchange().Run(t.Context()); err == nil || !strings.Contains(err.Error(), "found version 2, but this agent supports version 1; remove the file") {
 		t.Errorf("an order of another version: %v", err)
 	}
+}
+
+// On a full disk only the cached copy of the new agent can be freed, and another program may take that space.
+func TestRollbackOnFullDisk(t *testing.T) {
+	for _, taken := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newServer(t)
+			s.directoryBreaks = true
+			e, full := s.exchange(), true
+			e.Write = func(path string, data []byte, perm fs.FileMode) error {
+				_, err := os.Stat(s.path(hashOf(newProgram)))
+				if full && s.directory == newProgram && err == nil || full && taken && path == e.Path && len(s.restarts) > 1 {
+					return &fs.PathError{Op: "write", Path: path, Err: syscall.ENOSPC}
+				}
+				return plainWrite(path, data, perm)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute) // as systemd does
+			defer cancel()
+			if err := e.Run(ctx); (err != nil) != taken || len(s.restarts) != 4 {
+				t.Errorf("taken=%t: %v, after the restarts %q", taken, err, s.restarts)
+			}
+			s.end(formerProgram, formerEnv)
+			program, _ := os.Stat(e.Program)
+			if former, _ := os.Stat(e.Former); !os.SameFile(program, former) {
+				t.Error("the rollback needed space for a copy of the previous agent")
+			}
+			full = false
+			err := e.Run(t.Context())
+			if o, _ := Read(e.Path); err != nil || o.Stage != RolledBack {
+				t.Errorf("taken=%t: with space again: %+v, %v", taken, o, err)
+			}
+		})
+	}
+}
+
+// The order still says Install, and the check fails although the new agent is in place.
+func TestResumedInstallRollsBack(t *testing.T) {
+	s := newServer(t)
+	s.put("bootstrap", newProgram)
+	s.put("env", newEnv)
+	if err := errors.Join(os.Remove(s.path(hashOf(newProgram))), s.exchange().Run(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	s.end(formerProgram, formerEnv)
 }

@@ -48,7 +48,7 @@ type Upgrader struct {
 		Run(ctx context.Context) error
 	}
 
-	settled bool // never reset: other pins restart the agent
+	settled bool // the last plan was empty
 }
 
 // target returns the pinned image for each container that has another one, and describes them.
@@ -69,17 +69,22 @@ func (u *Upgrader) target(current images) (next images, text string) {
 
 func digestOf(p cluster.Pin) string { return "@sha256:" + cmp.Or(p.AMD64.SHA256, p.ARM64.SHA256) }
 
-// Plan reports which images have to change, and forgets an attempt with other pins.
+// Plan reports which images have to change, and forgets an attempt with other pins. It reads the
+// DaemonSet every time, because an etcd restore can rewind it.
 func (u *Upgrader) Plan(ctx context.Context) (member.RuntimePlan, error) {
-	if u.settled || len(u.Pins) == 0 || !u.ControlPlane() {
+	if len(u.Pins) == 0 || !u.ControlPlane() {
 		return member.RuntimePlan{}, nil
 	}
 	d, err := u.read(ctx)
 	if err != nil && !kubeapi.HasCode(err, http.StatusNotFound) { // the operator may have replaced flannel
+		if u.settled { // an API outage must not show as a pending upgrade
+			err = nil
+		}
 		return member.RuntimePlan{}, err
 	}
 	var todo member.RuntimePlan
 	_, todo.Target = u.target(d.images())
+	u.settled = false
 	switch s := d.state(); {
 	case u.owns(s):
 		if todo.Target = s.Target; s.Restored {

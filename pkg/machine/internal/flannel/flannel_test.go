@@ -22,6 +22,7 @@ const good, crashing, missing, noPods = "v0.28.12", "v0.28.13", "v0.28.14", "v0.
 type controller struct {
 	set     daemonSet
 	changed time.Time
+	down    bool // the API server
 }
 
 func newController() *controller {
@@ -34,6 +35,9 @@ func newController() *controller {
 func (c *controller) version() string { return componentOf(c.set.images()["kube-flannel"]).Version }
 
 func (c *controller) DaemonSet(_ context.Context, method string, body []byte, out any) error {
+	if c.down {
+		return errors.New("connection refused")
+	}
 	if method == http.MethodPatch {
 		var patch daemonSet
 		err := json.Unmarshal(body, &patch)
@@ -67,11 +71,15 @@ func (c *controller) Run(context.Context) error {
 	return nil
 }
 
+func (c *controller) upgrader(version string) *Upgrader {
+	return &Upgrader{API: c, Trial: c, ControlPlane: func() bool { return true }, Pins: []cluster.Pin{{Name: "flannel", Version: version, AMD64: cluster.Digest{SHA256: fmt.Sprintf("%x", version)}}}}
+}
+
 // agent runs an agent whose spec pins a version, until it has finished or is stopped after limit.
 func (c *controller) agent(t *testing.T, version string, limit time.Duration) member.RuntimePlan {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	defer cancel()
-	u := Upgrader{API: c, Trial: c, ControlPlane: func() bool { return true }, Pins: []cluster.Pin{{Name: "flannel", Version: version, AMD64: cluster.Digest{SHA256: fmt.Sprintf("%x", version)}}}}
+	u := c.upgrader(version)
 	todo, err := u.Plan(ctx)
 	if todo.Target != "" && todo.Failure == "" {
 		if err = u.Upgrade(ctx, func(string) {}); err == nil {
@@ -117,4 +125,24 @@ func TestUpgradeWaitsForAllNodes(t *testing.T) {
 	if err := (&Upgrader{API: c}).Fetch(t.Context()); err == nil || !strings.Contains(err.Error(), "not ready on 1 of 3 nodes") {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestPlanFollowsTheDaemonSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newController()
+		c.agent(t, good, time.Hour)
+		u := c.upgrader(good)
+		expect := func(when, target string, fails bool) {
+			if todo, err := u.Plan(t.Context()); todo.Target != target || (err != nil) != fails {
+				t.Errorf("%s: got %+v, %v, want the target %q", when, todo, err, target)
+			}
+		}
+		expect("after the upgrade", "", false)
+		c.down = true
+		expect("while the API server is down", "", false)
+		*c = *newController()
+		expect("after a restore of an earlier snapshot", "flannel "+good, false)
+		c.down = true
+		expect("while the API server is down and the upgrade is pending", "", true)
+	})
 }

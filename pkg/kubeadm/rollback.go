@@ -162,14 +162,16 @@ func (u *Upgrades) removeWayBack() error {
 }
 
 // goBack brings the former kubelet back with its configuration, and the former manifests
-// where the new ones have not proved good. kubeadm did so already, unless it was killed. etcd
-// stays: the former one may not read its data.
-func (u *Upgrades) goBack(ctx context.Context, f *upgradeFile) error {
+// where the new ones have not proved good. kubeadm did so already, unless it was killed.
+func (u *Upgrades) goBack(ctx context.Context, n plan.Node, f *upgradeFile) error {
 	place := u.path(u.Prefix.Bin() + "/kubelet")
 	if err := os.Rename(place+formerSuffix, place); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("restoring the previous kubelet: %w", err)
 	}
 	if err := errors.Join(u.removeEtcdCopies(), u.layMissing(ctx, f), u.dropStaleCheckpoints(f), u.layFormer(f, append(manifests()[1:], kubeletFiles...))); err != nil {
+		return err
+	}
+	if err := u.rollBackEtcd(ctx, n, f); err != nil {
 		return err
 	}
 	if _, written := f.Former[layout.APIServer]; written {

@@ -128,7 +128,7 @@ func (u *Upgrades) GoOn(ctx context.Context, n plan.Node) error {
 		}
 	case plan.UpgradeBack:
 		next, again = plan.UpgradeReturned, true
-		err = u.goBack(ctx, f)
+		err = u.goBack(ctx, n, f)
 	default:
 		return fmt.Errorf("unknown Kubernetes upgrade stage %q in %s", f.Stage, layout.KubernetesUpgrade)
 	}

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/units"
 )
 
@@ -113,5 +115,86 @@ func TestUpgradeUnit(t *testing.T) {
 	const waits = 2 + 4*2 // for the pods' hashes; then for each component's new hash and its pod
 	if limit, err := time.ParseDuration(found[1]); err != nil || limit <= waits*maxPlaneTimeout {
 		t.Errorf("the unit gives up after %s (%v), kubeadm after %s", limit, err, waits*maxPlaneTimeout)
+	}
+}
+
+// etcdPod is the etcd container of a kubelet that has no API server: it follows the manifest only while
+// no container is running.
+type etcdPod struct {
+	*upgraded
+	running string // the image's tag
+	exits   string // a tag that rejects the data
+	stopped bool   // the kubelet
+}
+
+func (p *etcdPod) Stop(context.Context, string) error { p.stopped = true; return nil }
+
+func (p *etcdPod) Start(ctx context.Context, unit string) error {
+	if unit != layout.UnitKubelet {
+		return p.upgraded.Start(ctx, unit)
+	}
+	p.stopped = false
+	return nil
+}
+
+func (p *etcdPod) Halt(context.Context, string, time.Duration) error { p.running = ""; return nil }
+
+func (p *etcdPod) Began(context.Context, string) (time.Time, error) {
+	image, err := p.u.imageIn(etcdManifest)
+	if tag, _ := tagOf(image, "etcd"); p.running == "" && !p.stopped && tag != p.exits {
+		p.running = tag
+	}
+	if p.running == "" {
+		return time.Time{}, err
+	}
+	return time.Unix(1, 0), err
+}
+
+func TestFailedEtcdIsRolledBack(t *testing.T) {
+	const (
+		former   = "3.6.8-0"
+		noBackup = "fatal error rolling back local etcd cluster datadir: will not roll back the etcd data dir, no member dir in the etcd backup"
+		restored = "fatal error upgrading local etcd cluster, rolled the state back to pre-upgrade state"
+	)
+	for name, c := range map[string]struct {
+		said, left, works, exits string // kubeadm's error, and tags: in the manifest after it, healthy, and exiting
+		want, why                string
+	}{
+		"kubeadm 1.36.3 restores it":       {said: restored, left: former, works: former, want: former},
+		"kubeadm 1.37.3 does not":          {said: noBackup, left: "3.7.0-0", works: former, want: former},
+		"kubeadm is killed":                {said: "killed", left: "3.7.0-0", works: former, want: former},
+		"etcd has no quorum with either":   {said: noBackup, left: "3.7.0-0", want: former},
+		"a patch release always goes back": {said: noBackup, left: "3.6.9-0", exits: former, want: former},
+		"the new etcd works":               {said: componentFailed, left: "3.7.0-0", works: "3.7.0-0", want: "3.7.0-0"},
+		"the data has been migrated":       {said: noBackup, left: "3.7.0-0", exits: former, want: "3.7.0-0", why: "etcd keeps the new version"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := toUpgrade(t)
+			pod := &etcdPod{upgraded: s, running: former, exits: c.exits}
+			s.u.Units, s.u.Containers = pod, pod
+			s.kubeadm = func() error {
+				s.runsEtcd(c.left, layout.EtcdData)
+				pod.running = c.left
+				s.u.healthy = func(context.Context) error {
+					if pod.running != c.works {
+						return errors.New("etcd failed")
+					}
+					return nil
+				}
+				s.u.members = func(ctx context.Context) ([]plan.EtcdMember, error) {
+					return []plan.EtcdMember{{Name: "cp1", Healthy: true}}, s.u.healthy(ctx)
+				}
+				return errors.New(c.said)
+			}
+			s.begin("v1.37.1")
+			last, _ := s.end()
+			pod.Began(t.Context(), componentEtcd)
+			if manifest := s.read(etcdManifest); last.Stage != plan.UpgradeReturned || !strings.Contains(last.Why, c.why) || !strings.Contains(manifest, c.want) {
+				t.Errorf("%+v, with the manifest %s", last, manifest)
+			}
+			if pod.stopped || pod.running != c.want && c.want != c.exits {
+				t.Errorf("etcd %q is running, want %s; kubelet stopped: %t", pod.running, c.want, pod.stopped)
+			}
+		})
 	}
 }

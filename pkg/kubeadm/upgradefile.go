@@ -25,6 +25,8 @@ type upgradeFile struct {
 	Why     string            `json:"why,omitempty"`   // it went back, a sentence
 	// EtcdKept says that kubeadm left etcd's manifest as it was.
 	EtcdKept bool `json:"etcdKept,omitempty"`
+	// FailedEtcd is etcd's new manifest, while a rollback tries the previous one.
+	FailedEtcd []byte `json:"failedEtcd,omitempty"`
 	// Former are the files that kubeadm writes over, by path: the way back. Manifests go when
 	// the new ones have proved good.
 	Former map[string][]byte `json:"former,omitempty"`

@@ -13,6 +13,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/plan"
 )
 
 // planRuntime sets the runtime pins to store with a spec, and describes the upgrade that they start.
@@ -61,11 +62,20 @@ func changesRuntime(pins []cluster.Pin, servers []member.Status) bool {
 	return false
 }
 
+func isDowngrade(from, to string) bool {
+	was, knownFrom := plan.ParseVersion(from)
+	is, knownTo := plan.ParseVersion(to)
+	return knownFrom && knownTo && is.Compare(was) < 0
+}
+
 func describeRuntime(pins []cluster.Pin, servers []member.Status) (next []string) {
 	for _, pin := range pins {
-		var names, versions []string
+		var names, versions, downgraded []string
 		for _, s := range servers {
 			if c, differs := outdated(s, pin); differs {
+				if isDowngrade(c.Version, pin.Version) {
+					downgraded = append(downgraded, s.Name)
+				}
 				if c.Version == pin.Version {
 					c.Version = "another build"
 				}
@@ -74,6 +84,9 @@ func describeRuntime(pins []cluster.Pin, servers []member.Status) (next []string
 		}
 		if slices.Sort(versions); len(names) > 0 {
 			next = append(next, fmt.Sprintf("This changes %s from %s to %s on %s.", pin.Name, strings.Join(slices.Compact(versions), " or "), pin.Version, session.JoinNames(names)))
+		}
+		if len(downgraded) > 0 {
+			next[len(next)-1] += fmt.Sprintf(" That is a downgrade on %s; if you did not intend it, run userdata lock --update.", session.JoinNames(downgraded))
 		}
 	}
 	if len(next) > 0 {

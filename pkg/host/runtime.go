@@ -154,6 +154,7 @@ func (r *Runtime) Upgrade(ctx context.Context, progress func(string)) error {
 		}
 	}
 	pins := r.pending(ctx)
+	stillPulls := r.pullTrial(ctx, pins)
 	state.Target, state.Attempts = r.sums(pins), state.Attempts+1
 	if err := h.saveRuntime(state); err != nil {
 		return err
@@ -163,6 +164,9 @@ func (r *Runtime) Upgrade(ctx context.Context, progress func(string)) error {
 	if failure == nil {
 		progress("starting a trial pod with the new runtime")
 		failure = r.Trial.Run(ctx)
+	}
+	if failure == nil {
+		failure = stillPulls(ctx)
 	}
 	switch {
 	case ctx.Err() != nil:

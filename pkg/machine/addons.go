@@ -12,6 +12,7 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/layout"
+	"github.com/mustermetal/muster/pkg/machine/internal/flannel"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 	"github.com/mustermetal/muster/pkg/podnetwork"
@@ -29,7 +30,7 @@ func (a addOns) Run(ctx context.Context, self bootstrap.Self, first bool, report
 	a.spec.Artifacts = a.kubernetes.Cluster.Spec.Artifacts // mirrors are in no revision
 	a.spec.Proxy, a.spec.Trust = a.kubernetes.Cluster.Spec.Proxy, a.kubernetes.Cluster.Spec.Trust
 	pins := slices.Concat(a.kubernetes.Cluster.Runtime, a.kubernetes.Cluster.Lock) // the first match wins
-	todo := append(turns(a.spec, pins, a.list), policyTurns(a.spec)...)
+	todo := append(turns(a.spec, pins, a.list, flannel.Client(openAdminAPI)), policyTurns(a.spec)...)
 	return runTurns(ctx, todo, report, func(ctx context.Context, t turn, report reportAddons) error {
 		k := addons.Keeper{
 			List: t.list, Revision: a.revision, Fetch: t.fetch, Inst: self.Inst, First: first, Now: time.Now,
@@ -60,7 +61,7 @@ type fetchAddon = func(context.Context, cluster.Addon) ([]byte, error)
 // are apart because a control plane takes away what its list no longer holds: one whose
 // cluster file lacks podNetwork, or whose agent does not know it, must not take away the
 // network of all pods.
-func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon) []turn {
+func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon, api flannel.API) []turn {
 	own := turn{configMap: addons.ConfigMap, list: list, fetch: addonFetcher(spec)}
 	if _, ours := podnetwork.Addon(spec); !ours {
 		return []turn{own}
@@ -74,7 +75,7 @@ func turns(spec cluster.Spec, lock []cluster.Pin, list []cluster.Addon) []turn {
 			if spec.Network.PodNetwork == cluster.PodNetworkCalico {
 				return fetchCalico(ctx, g, a, spec, lock)
 			}
-			return g.Manifest(spec, lock), nil
+			return flannel.KeepImages(ctx, api, g.Manifest(spec, lock))
 		}
 	}
 	network := turn{configMap: addons.PodNetwork, generation: int(podnetwork.Latest), earlier: render}

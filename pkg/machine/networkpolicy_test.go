@@ -15,7 +15,7 @@ import (
 func TestEnforcerAndAddonsDoNotBlockEachOther(t *testing.T) {
 	var spec cluster.Spec
 	spec.Network.PodNetwork, spec.Network.NetworkPolicy.Enforce = cluster.PodNetworkFlannel, true
-	todo := append(turns(spec, nil, []cluster.Addon{{Name: "own"}}), policyTurns(spec)...)
+	todo := append(turns(spec, nil, []cluster.Addon{{Name: "own"}}, nil), policyTurns(spec)...)
 	const applied, pending = member.AddonApplied, member.AddonPending
 	for stuck, want := range map[string][]any{
 		addons.PodNetwork:    {pending, pending, pending},

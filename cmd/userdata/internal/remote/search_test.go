@@ -76,6 +76,18 @@ func TestUnsuitableServers(t *testing.T) {
 	refused(t, c, 77, "--ssh-user")
 }
 
+// At LogLevel=ERROR, ssh does not report a connection that is closed during the key exchange.
+func TestSilentFailures(t *testing.T) {
+	rack := sshtest.New(t)
+	server := rack.Add("cp1", "192.0.2.1")
+	rack.Configure("192.0.2.2", "ProxyCommand sh -c 'read -r banner; echo SSH-2.0-closing'")
+	refused(t, clusterAt(t, rack, "192.0.2.2"), 69, "closed or timed out")
+
+	server.Write("/opt/home/.ssh/rc", "")
+	server.Write("/sshd_config", rack.Read(server.Root+"/sshd_config")+"ForceCommand echo Please log in as debian; exit 142\n")
+	refused(t, clusterAt(t, rack, "192.0.2.1"), 77, "without running the command; set the login user")
+}
+
 func TestFindsSurvivorAmongHundreds(t *testing.T) {
 	t.Parallel()
 	rack := sshtest.New(t)

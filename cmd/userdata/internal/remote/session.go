@@ -22,6 +22,8 @@ import (
 // have run, and may still be running.
 var ErrLost = errors.New("the SSH connection was lost")
 
+var errNotRun = errors.New("the server ended the session without running the command")
+
 // Session is a connection to one server, with root privileges. It runs one command at a time, in a
 // private directory that is removed when the connection ends.
 type Session struct {
@@ -53,6 +55,10 @@ func start(ctx context.Context, args []string) (s *Session, said string, err err
 	script := strings.ReplaceAll(sessionScript, "\r\n", "\n") // Git on Windows may convert line endings
 	if _, err := s.exchange(ctx, bytes.NewReader(encode(script, "sh", string(s.marker))), io.Discard, &text); err != nil {
 		s.Close()
+		// ssh exits with 255 if it fails itself, and otherwise with the login command's exit code.
+		if code := cmd.ProcessState.ExitCode(); errors.Is(err, ErrLost) && code >= 0 && code != 255 {
+			err = errNotRun
+		}
 		return nil, text.String(), err
 	}
 	return s, text.String(), nil

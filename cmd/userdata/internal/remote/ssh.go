@@ -104,8 +104,10 @@ func (o Options) dial(ctx context.Context, host string, shared bool) (*Session, 
 		return nil, fmt.Errorf("%s; %w", strings.TrimSuffix(lastLine(said), "."), errLogin)
 	case strings.Contains(lastLine(said), "sudo"):
 		return nil, fmt.Errorf("%s; %w", lastLine(said), errSudo)
-	case said == "" && errors.Is(err, ErrLost): // cloud images do this to root
-		return nil, fmt.Errorf("the server ended the session without running the command; %w", errLogin)
+	case said == "" && errors.Is(err, errNotRun): // cloud images do this to root
+		return nil, fmt.Errorf("%w; %w", err, errLogin)
+	case said == "" && errors.Is(err, ErrLost): // ssh logs these failures only at LogLevel=INFO
+		return nil, fmt.Errorf("the SSH connection was closed or timed out; run ssh -v %s for details", host)
 	}
 	lines := strings.Split(said, "\n") // with a jump host, the reason precedes the last line
 	return nil, errors.New(cmp.Or(strings.Join(lines[max(0, len(lines)-3):], "; "), err.Error()))

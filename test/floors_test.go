@@ -32,7 +32,7 @@ var floors = map[string]int{
 	"pkg/internal/etcdsize": 0, "cmd/internal/credential": 0,
 	// Pure functions from nouns to nouns, and how programs talk.
 	"pkg/agent": 1, "pkg/change": 1, "pkg/cli": 1, "pkg/diagnosis": 1, "pkg/door": 1, "pkg/election": 1, "pkg/ipc": 1, "pkg/kubeapi": 1, "pkg/limit": 1, "pkg/matrix": 1, "pkg/metrics": 1, "pkg/timeline": 1, "pkg/plan": 1, "pkg/podnetwork": 1, "pkg/revocation": 1, "pkg/services": 1, "pkg/shape": 1, "pkg/speakers": 1, "pkg/userdata": 1, "pkg/version": 1,
-	"pkg/internal/localendpoint": 1, "pkg/internal/enforcer": 1,
+	"pkg/internal/localendpoint": 1, "pkg/internal/enforcer": 1, "cmd/internal/specsize": 1,
 	"pkg/internal/diskspace": 1, "pkg/internal/egress": 1, "pkg/internal/claim": 1, "pkg/internal/health": 1, "pkg/internal/kernel": 1, "pkg/internal/hostos": 1, "pkg/internal/share": 1, "pkg/internal/probe": 1,
 	// The agent, the adapters, and the generator. Packages below X/internal are parts of X.
 	"pkg/bootstrap": 2, "cmd/userdata": 2,

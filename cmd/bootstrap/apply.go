@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 
+	"github.com/mustermetal/muster/cmd/internal/specsize"
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/change"
 	"github.com/mustermetal/muster/pkg/cli"
@@ -156,14 +157,11 @@ func readShared(in io.Reader, file string) (string, error) {
 		return "", cli.Exit(cli.Data, err)
 	}
 	c.Programs = c.LockedPrograms()
+	if err := cluster.Err(specsize.Check(name, c)); err != nil {
+		return "", cli.Exit(cli.Data, err)
+	}
 	text, err := cluster.Marshal(cluster.Shared(c))
-	if err != nil {
-		return "", err
-	}
-	if len(text) > cluster.SpecMax {
-		return "", cli.Exit(cli.Data, fmt.Errorf("%s exceeds %d bytes, including the files that it references: specify add-ons by url and sha256 instead", name, cluster.SpecMax))
-	}
-	return string(text), nil
+	return string(text), err
 }
 
 // besides is what lies beside a cluster file: what it names, and its lock file, which

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mustermetal/muster/cmd/internal/specsize"
 	"github.com/mustermetal/muster/pkg/cli"
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/election"
@@ -88,6 +89,22 @@ func load(s cli.Streams, file, lockFile string, formed bool) (cluster.Cluster, [
 	return parseBeside(file, lockFile, name, data, formed)
 }
 
+// loadForServers is load for a file that servers will run, whose spec the directory must store.
+func loadForServers(s cli.Streams, file, lockFile string, formed bool) (cluster.Cluster, []cluster.Problem, error) {
+	c, problems, err := load(s, file, lockFile, formed)
+	if err == nil && cluster.Err(problems) == nil {
+		problems = append(problems, specsize.Check(displayName(file), c)...)
+	}
+	return c, problems, err
+}
+
+func displayName(file string) string {
+	if file == "-" {
+		return "<stdin>"
+	}
+	return file
+}
+
 // parseBeside parses a cluster file with what lies beside it.
 func parseBeside(file, lockFile, name string, data []byte, formed bool) (cluster.Cluster, []cluster.Problem, error) {
 	lock, found, problems, err := loadLock(file, lockFile)
@@ -110,11 +127,10 @@ func besides(file string) cluster.Beside {
 
 // readCluster reads a cluster file, and says what it is called.
 func readCluster(s cli.Streams, file string) (string, []byte, error) {
-	name := file
+	name := displayName(file)
 	var data []byte
 	var err error
 	if file == "-" {
-		name = "<stdin>"
 		if data, err = input.Read(name, s.In, input.MaxDocument); err == nil {
 			err = input.CheckValues(name, data)
 		}
@@ -224,7 +240,7 @@ func summarise(c cluster.Cluster, platform userdata.Platform) (summary, error) {
 }
 
 func check(s cli.Streams, file, lockFile string, formed bool, platform userdata.Platform) error {
-	c, problems, err := load(s, file, lockFile, formed)
+	c, problems, err := loadForServers(s, file, lockFile, formed)
 	if err != nil {
 		return err
 	}
@@ -234,12 +250,8 @@ func check(s cli.Streams, file, lockFile string, formed bool, platform userdata.
 		made, err := summarise(c, platform)
 		var size *userdata.SizeError
 		if errors.As(err, &size) {
-			name := file
-			if name == "-" {
-				name = "<stdin>"
-			}
 			const hint = "userdata check measures only the default format; if you render another format, run userdata check --limit nocloud"
-			problems = append(problems, cluster.Problem{File: name, Line: 1, Col: 1, Message: size.Error(), Hint: hint, Severity: cluster.SeverityError})
+			problems = append(problems, cluster.Problem{File: displayName(file), Line: 1, Col: 1, Message: size.Error(), Hint: hint, Severity: cluster.SeverityError})
 		} else if err != nil {
 			return err
 		} else {

@@ -246,7 +246,7 @@ func joining(c *cluster.Cluster, file, ca string) error {
 
 // load reads the cluster with its secrets, and the files in --with.
 func (r *renderFlags) load(ctx context.Context, s cli.Streams) (cluster.Cluster, error) {
-	c, problems, err := load(s, r.file, r.lock, r.join)
+	c, problems, err := loadForServers(s, r.file, r.lock, r.join)
 	if err != nil {
 		return c, err
 	}

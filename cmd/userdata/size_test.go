@@ -101,3 +101,29 @@ func TestRemediesForLargeUserData(t *testing.T) {
 		t.Errorf("Ignition cannot read MIME: %v\n%.2000s", err, out)
 	}
 }
+
+func TestSpecTooLargeToStore(t *testing.T) {
+	s := &site{T: t, dir: t.TempDir()}
+	s.must(s.command(strings.Fields("init lab --servers 3 --vip 192.168.1.50")...).Run())
+	text, err := os.ReadFile(filepath.Join(s.dir, "cluster.yaml"))
+	s.must(err)
+	s.write("cluster.yaml", append(text, "  addons:\n    - {name: chart, file: chart.yaml}\n"...))
+	chart := func(size int) {
+		s.write("chart.yaml", []byte("apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata: {text: "+strings.Repeat("x", size)+"}\n"))
+	}
+	for _, line := range []string{"check", "check --join", "render", "render --join --ca sha256:" + strings.Repeat("a", 64)} {
+		args := strings.Fields(line + " --limit nocloud")
+		chart(cluster.SpecMax - 8<<10)
+		if out, err := s.command(args...).CombinedOutput(); err != nil {
+			t.Errorf("%s refuses a spec that fits: %v\n%.2000s", line, err, out)
+		}
+		chart(cluster.SpecMax)
+		cmd := s.command(args...)
+		out, _ := cmd.CombinedOutput()
+		if code := cmd.ProcessState.ExitCode(); code != 65 || !strings.Contains(string(out), "512 KiB") || !strings.Contains(string(out), "url and sha256") {
+			t.Errorf("%s exits with %d, want 65 with the limit and the remedy:\n%.500s", line, code, out)
+		}
+	}
+	// The operator of a cluster that was formed from such a file can still inspect it.
+	s.must(s.command("diff", "cluster.yaml", "cluster.yaml").Run())
+}

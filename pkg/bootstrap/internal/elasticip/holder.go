@@ -46,10 +46,13 @@ func (h *Holder) Wait() { h.announcers.Wait() }
 // briefly, removes them, and destroys the sockets that are bound to them.
 func (h *Holder) Run(ctx context.Context) {
 	prefixes := plan.ControlPlaneIPs(h.Cluster.Spec)
+	announcement := plan.AnnouncementFor(h.Cluster.Spec, h.Self.Device, h.Self.Inst)
 	if len(prefixes) == 0 {
+		if h.Cluster.Spec.Kubernetes.Endpoint.Local {
+			h.guardLocalEndpoint(ctx, announcement)
+		}
 		return
 	}
-	announcement := plan.AnnouncementFor(h.Cluster.Spec, h.Self.Device, h.Self.Inst)
 	onceHealthy := func() {}
 	if h.Cluster.Spec.Network.BGP.ControlPlane == cluster.SpeakerKubeVIP {
 		onceHealthy = sync.OnceFunc(func() {
@@ -77,6 +80,17 @@ func (h *Holder) Run(ctx context.Context) {
 		h.withhold(ctx, prefixes, false)
 		onceHealthy()
 		healthy, watched = <-health
+	}
+}
+
+// guardLocalEndpoint compares etcd with the majority's whenever the API server becomes healthy. There is
+// no address to withhold, and the workers' balancers see only /readyz, but a comparison that finds
+// another cluster's data starts the repair, which stops the API server.
+func (h *Holder) guardLocalEndpoint(ctx context.Context, a plan.Announcement) {
+	for healthy := range h.health.Watch(ctx, a.HealthURL, a.HealthCA) {
+		if healthy {
+			h.etcdDiverged(ctx)
+		}
 	}
 }
 

@@ -135,6 +135,7 @@ const (
 	codeClockSkew            member.Code = "clock-skew" // the same as in pkg/diagnosis
 	codeClockNotSynchronised member.Code = "clock-not-synchronised"
 	codeFsyncSlow            member.Code = "fsync-slow"
+	codeAddressChanged       member.Code = "address-changed"
 	codeAddressMissing       member.Code = "address-missing"
 	codeLinkDown             member.Code = "link-down"
 	codeNoCarrier            member.Code = "link-no-carrier"

@@ -13,12 +13,25 @@ import (
 	"github.com/mustermetal/muster/pkg/device"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
+	"github.com/mustermetal/muster/pkg/restore"
 )
 
 func sh(script string) setup {
 	return func(t *testing.T, _ *Server) {
 		if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", script, err, out)
+		}
+	}
+}
+
+var formerIP = netip.MustParseAddr("10.9.0.7")
+
+// listed stores the member list as the agent does.
+func listed(members ...member.Record) setup {
+	return func(t *testing.T, s *Server) {
+		writeFile(t, *s, layout.Members, "")
+		if err := (restore.Files{Root: s.Root, Write: os.WriteFile}).KeepMembers(members); err != nil {
+			t.Fatal(err)
 		}
 	}
 }
@@ -78,7 +91,11 @@ func isolatedRows() []row {
 		{"fsync", "fail fsync", "no space left", given(tmpfs("size=4k"))},
 		{"link", "ok", "lo is up", given(set(func(s *Server) { s.Node.Private = netip.MustParseAddr("127.0.0.1") }))},
 		{"link", "skipped", "no node address", given(set(func(s *Server) { s.Node.Private = netip.Addr{} }))},
-		{"link", "fail address-missing", "not assigned", nil},
+		{"link", "fail address-missing", "reserve 10.9.0.1", nil},
+		{"link", "fail address-changed", "changed from 10.9.0.7 to 10.9.0.1", given(cabled, listed(member.Record{Name: "cp1", Address: formerIP}))},
+		{"link", "ok", "near is up", given(cabled, listed(
+			member.Record{Name: "cp1", Address: formerIP, Removed: true}, member.Record{Name: "cp2", Address: formerIP}, member.Record{Name: "cp1", Address: ownIP}))},
+		{"link", "ok", "near is up", given(cabled, role(member.NoRole), listed(member.Record{Name: "cp1", Address: formerIP}))}, // it replaces that member
 		{"link", "fail link-down", "ip link set near up", given(cabled, sh("ip link set near down"))},
 		{"link", "fail link-no-carrier", "near has no carrier", given(cabled, sh("ip link set near down; ip link set far down; ip link set near up"))},
 		{"default-route", "ok", "routable", given(cabled, sh("ip route add default via 10.9.0.254"))},

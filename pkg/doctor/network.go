@@ -3,6 +3,7 @@ package doctor
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -49,15 +50,33 @@ func Addresses() (own []netip.Addr) {
 	return own[:min(len(own), 32)] // IPVS has one for each Service
 }
 
+// memberAddress returns the address with which this node joined. It differs from Node.Private if the
+// agent started without that address, and took the one that the server had instead.
+func (s Server) memberAddress() netip.Addr {
+	var stored struct{ Content []member.Record }
+	if s.Role != member.NoRole && json.Unmarshal([]byte(s.read(layout.Members)), &stored) == nil {
+		for _, m := range stored.Content {
+			if m.Name == s.Node.Name && !m.Removed && m.Address.BitLen() == s.Node.Private.BitLen() {
+				return m.Address
+			}
+		}
+	}
+	return s.Node.Private
+}
+
 func (s Server) link(context.Context) member.Check {
 	const cutOff = "The server cannot reach the other servers. "
 	if !s.Node.Private.IsValid() {
 		return noAddress
 	}
-	link := s.privateLink()
+	link, joined := s.privateLink(), s.memberAddress()
 	switch {
+	case joined != s.Node.Private:
+		return coded(codeAddressChanged, fail("Kubernetes and the other servers still use the old address, so they cannot reach this node. Give the server "+joined.String()+
+			" again, for example with a DHCP reservation, and reboot it.", "node address changed from %s to %s after the server joined", joined, s.Node.Private))
 	case link == nil:
-		return coded(codeAddressMissing, fail(cutOff+"Check ip address, and restart the network service (for example, systemd-networkd).", "node address %s is not assigned to any interface", s.Node.Private))
+		return coded(codeAddressMissing, fail(cutOff+"Check ip address, and restart the network service (for example, systemd-networkd). "+
+			"If DHCP has assigned another address, first reserve "+joined.String()+" for this server.", "node address %s is not assigned to any interface", s.Node.Private))
 	case link.Flags&net.FlagUp == 0:
 		return coded(codeLinkDown, fail(cutOff+"Run ip link set "+link.Name+" up.", "interface %s is administratively down", link.Name))
 	case link.RawFlags&syscall.IFF_RUNNING == 0:

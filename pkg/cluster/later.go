@@ -30,6 +30,8 @@ var (
 	keys45a8af9 string
 	//go:embed released-6396cf5.txt
 	keys6396cf5 string
+	//go:embed released-15ca649.txt
+	keys15ca649 string
 )
 
 // laterMark is the mark of the first release.
@@ -39,6 +41,7 @@ const laterMark = "#+"
 var releases = []agentRelease{
 	{keys45a8af9, laterMark, refusedBy45a8af9, replacedWithoutBGP},
 	{keys6396cf5, "#2+", refusedBy6396cf5, replacedWithoutBGP},
+	{keys15ca649, "#3+", func(*yaml.Node) []string { return nil }, nil},
 }
 
 // 45a8af9 refuses address pools unless it knows what announces them.

@@ -22,7 +22,9 @@ func TestReleasedDirectory(t *testing.T) {
 	netns.Need(t) // the databases have the addresses of their servers
 	revisions := map[string]uint64{"45a8af9": 0, "6396cf5": 1}
 	for _, r := range released.All {
-		t.Run(r.String(), func(t *testing.T) { continueDirectory(t, r, revisions[r.String()]) })
+		if r.HasServers() {
+			t.Run(r.String(), func(t *testing.T) { continueDirectory(t, r, revisions[r.String()]) })
+		}
 	}
 }
 

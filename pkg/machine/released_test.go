@@ -3,6 +3,7 @@ package machine
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap"
 	"github.com/mustermetal/muster/pkg/cluster"
+	"github.com/mustermetal/muster/pkg/internal/link"
+	"github.com/mustermetal/muster/pkg/internal/localendpoint"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/test/released"
@@ -86,5 +89,46 @@ func TestReleasedUpkeepFiles(t *testing.T) {
 	r := OpenRevisions(own, dir+layout.Spec)
 	if spec, err := r.Running(); err != nil || spec.Revision != 1 || r.Effective().Spec.Servers.Enrol.By != cluster.EnrolKnown {
 		t.Errorf("the server runs %+v, %v", spec, err)
+	}
+}
+
+// The units of release 15ca649 keep running during an agent upgrade, and read what today's agent writes.
+func TestReleasedNetworkFiles(t *testing.T) {
+	const id = "5b0c6d1f9e2a47b88c3d4e5f60718293"
+	for name, c := range map[string]struct {
+		want    string
+		rewrite func(path string, data []byte) (read string, written []byte, err error)
+	}{
+		"allowlist.json": {"map[0bbc77bbde6d43e8fc71360859f989f0:{true [192.0.2.1 2001:db8::1]}]", func(path string, _ []byte) (string, []byte, error) {
+			list, err := allowlistFile{path, id}.Load()
+			saved := allowlistFile{path, id}.Save(list)
+			written, unread := os.ReadFile(path)
+			return fmt.Sprint(list), written, errors.Join(err, saved, unread)
+		}},
+		"hosts.json": {"api.lab.internal [10.66.0.3 10.66.0.5]", func(_ string, data []byte) (string, []byte, error) {
+			p, err := localendpoint.ParsePlan(data)
+			written, invalid := p.Marshal()
+			return fmt.Sprint(p.Name, " ", p.ControlPlanes), written, errors.Join(err, invalid)
+		}},
+		"link.json": {"bond0 [192.168.1.50] 1", func(path string, _ []byte) (string, []byte, error) {
+			p, err := link.ReadPlan(path)
+			written, invalid := link.MarshalPlan(p)
+			return fmt.Sprint(p.Interface, " ", p.ElasticIPs, len(p.Services)), written, errors.Join(err, invalid)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), name)
+			data, err := released.All[2].File(name)
+			if err = errors.Join(err, os.WriteFile(path, data, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			read, written, err := c.rewrite(path, data)
+			if err != nil || read != c.want {
+				t.Errorf("it is read as %s (%v), want %s", read, err, c.want)
+			}
+			if diff := cmp.Diff(string(data), string(written)); diff != "" {
+				t.Errorf("it would be written otherwise (-released +today):\n%s", diff)
+			}
+		})
 	}
 }

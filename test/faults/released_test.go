@@ -19,9 +19,14 @@ import (
 // operator pins today's agent, and when one control plane runs it, one server joins as the
 // release has it and one as today's user-data have it. Then the release is pinned again,
 // and then today's; in a short run a control plane is taken there and back by hand, as
-// docs/runbook.md has it, and in a long one all go by themselves.
+// docs/runbook.md has it, and in a long one all go by themselves. A short run has only
+// the newest release, so that CI does not get longer with each one.
 func TestReleased(t *testing.T) {
-	for _, release := range released.All {
+	releases := released.All
+	if testing.Short() {
+		releases = releases[len(releases)-1:]
+	}
+	for _, release := range releases {
 		t.Run(release.String(), func(t *testing.T) { sideBySide(t, release) })
 	}
 }

@@ -166,6 +166,9 @@ spec:
 		"cluster.yaml": file, "wrong.yaml": strings.Replace(file, "expect: 5", "expect: 0", 1), "changed.yaml": strings.Replace(file, "controlPlanes: 3", "controlPlanes: 1", 1),
 		"closed.yaml": closed, "k8s-bgp.secret": zeroKey, "k8s-bgp.invite-key": zeroKey, "servers.txt": "cp1 control-plane\nw1 worker\n", "packet.json": packet,
 	})
+	if !r.HasServers() {
+		r = All[1]
+	}
 	server := filepath.Join(dir, "server")
 	if err := errors.Join(os.Mkdir(server, 0o755), os.Mkdir(filepath.Join(dir, "empty"), 0o755), r.Unpack("cp1", server)); err != nil {
 		t.Fatal(err)

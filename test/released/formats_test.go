@@ -266,6 +266,16 @@ func TestKubernetesUpgradeOpens(t *testing.T) {
 	})
 }
 
+func TestReconfigurationOpens(t *testing.T) {
+	eachFile(t, "configuration.json", func(t *testing.T, _ Release, data []byte) {
+		r := &kubeadm.Reconfigurer{Upgrades: &kubeadm.Upgrades{Kubeadm: &kubeadm.Kubeadm{Root: t.TempDir()}}}
+		writeFiles(t, r.Root, map[string]string{layout.Configuration: string(data)})
+		state, err := r.State()
+		check(t, err)
+		equal(t, "state", plan.Reconfiguration{Revision: 1, Stage: "rolling-back", Component: "kube-proxy", Why: "it exits"}, state)
+	})
+}
+
 func TestTurnOpens(t *testing.T) {
 	eachFile(t, "turn.json", func(t *testing.T, _ Release, data []byte) {
 		var file struct {

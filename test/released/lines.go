@@ -104,3 +104,33 @@ var linesSince6396cf5 = []commandLine{
 	{"bootstrap rotate agent-ca --yes --socket none.sock", 69, false},
 	{"bootstrap net render --config server/etc/muster/cluster.yaml --device server/var/lib/muster/device.json", 78, false},
 }
+
+// The commands that use SSH get a missing cluster file, so that they contact no server.
+var linesSince15ca649 = []commandLine{
+	{"userdata init lan --dir lan --servers 3 --vip 192.168.1.50 --pool 192.168.1.200-192.168.1.220", 0, false},
+	{"userdata check -f lan/cluster.yaml -o json", 0, true},
+	{"userdata plan -f lan/cluster.yaml -o json", 0, true},
+	{"userdata init lan --dir listed --inventory none.csv", 65, false},
+	{"userdata render --with none.yaml", 65, false},
+	{"userdata lock --update --check", 64, false},
+	{"userdata serve -f none.yaml --listen 127.0.0.1:0", 65, false},
+	{"userdata wait -f none.yaml --servers 3 --timeout 1s -o json", 65, false},
+	{"userdata kubeconfig -f none.yaml --user ada --read-only --for 1h --kubeconfig config", 65, false},
+	{"userdata status -f none.yaml --on cp1 --ssh-user ada --wide", 65, false},
+	{"userdata apply -f none.yaml --dry-run --reconfigure -o json", 65, false},
+	{"userdata apply --dry-run --yes", 64, false},
+	{"userdata snapshot -f none.yaml --from latest", 65, false},
+	{"userdata report -f none.yaml", 65, false},
+	{"userdata support -f none.yaml", 65, false},
+	{"userdata rotate -f none.yaml --rollout", 65, false},
+	{"userdata run -f none.yaml -- status", 65, false},
+	{"userdata run", 64, false},
+
+	{"bootstrap status --wide --socket none.sock", 69, false},
+	{"bootstrap report --quick --socket none.sock", 69, false},
+	{"bootstrap apply -f cluster.yaml --reconfigure --socket none.sock", 69, false},
+	{"bootstrap sign -o xml", 64, false},
+	{"bootstrap open-ports -o xml", 64, false},
+	{"bootstrap link --config none.json --socket none.sock", 69, false},
+	{"bootstrap balance --config none.json --socket none.sock", 69, false},
+}

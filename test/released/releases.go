@@ -23,6 +23,9 @@ type Release struct {
 // String is the short commit, which names the release's subtests and directories.
 func (r Release) String() string { return r.Commit[:7] }
 
+// HasServers reports whether testdata has the archives of a cluster that the release formed.
+func (r Release) HasServers() bool { return r.id != "" }
+
 // All are the releases, oldest first. docs/compatibility.md says how to add one.
 var All = []Release{
 	{
@@ -54,6 +57,12 @@ var All = []Release{
 		files: []string{
 			"announce-2.json", "encryption.yaml", "invited.yaml", "kubernetes.json", "restore.json", "turn.json", snapshotFile, snapshotFile + ".json",
 		},
+	},
+	{
+		Commit: "15ca6495e7768250c84f4996e71ab56de9ca73c1",
+		api:    []string{"pkg/..."},
+		lines:  linesSince15ca649,
+		files:  []string{"allowlist.json", "configuration.json", "hosts.json", "link.json", "member-cache.json", "runtime.json"},
 	},
 }
 

@@ -25,8 +25,8 @@ var laterKeys = []struct {
 	{"NetworkPolicies", 2, "    podNetwork: flannel\n    networkPolicy: {enforce: true}\n"},
 }
 
-// withoutBGP are pairs of old and new text in the cluster.yaml of layInputs. Both releases must read
-// the spec, and refuse the server's own file.
+// withoutBGP are pairs of old and new text in the cluster.yaml of layInputs. Every release must read
+// the spec, and the first two must refuse the server's own file.
 var withoutBGP = map[string][]string{
 	"the endpoint on the link":   {"on: control-planes}]", "on: control-planes, via: link}]\n    link: {interface: bond0}\n  ports: {link: 9770}"},
 	"an Elastic IP of each kind": {"on: control-planes}]", "on: control-planes}, {address: 10.99.14.50/32, on: control-planes, via: link}]"},
@@ -115,8 +115,12 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 			reads(t, base+row.lines, 0)
 		})
 	}
+	serverCode := 0
+	if earlier < 2 {
+		serverCode = refused
+	}
 	for name, edits := range withoutBGP {
-		t.Run(name, func(t *testing.T) { reads(t, strings.NewReplacer(edits...).Replace(base), refused) })
+		t.Run(name, func(t *testing.T) { reads(t, strings.NewReplacer(edits...).Replace(base), serverCode) })
 	}
 	t.Run("what userdata init writes", func(t *testing.T) {
 		reads(t, string(cluster.Template("k8s-bgp", "5b0c6d1f9e2a47b88c3d4e5f60718293", 3, 3)), 0)

@@ -28,6 +28,9 @@ import (
 // release, which reads strictly, would refuse.
 func TestStoredOpens(t *testing.T) {
 	for _, r := range All {
+		if !r.HasServers() {
+			continue
+		}
 		for i, name := range Servers {
 			t.Run(r.String()+"/"+name, func(t *testing.T) {
 				dir := unpack(t, r, name)

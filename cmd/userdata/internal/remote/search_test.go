@@ -177,6 +177,16 @@ func TestOnlyValidHostsReachSSH(t *testing.T) {
 	}
 }
 
+func TestReleasedCache(t *testing.T) {
+	path := t.TempDir() + "/members.json"
+	data, err := released.All[2].File("member-cache.json")
+	must(t, err)
+	must(t, os.WriteFile(path, data, 0o600))
+	if got := fmt.Sprint(readCache(path)); got != "[{cp1 control-plane first [192.0.2.1]}]" {
+		t.Errorf("the cache is read as %s", got)
+	}
+}
+
 func TestInspectsReleasedServer(t *testing.T) {
 	rack := sshtest.New(t)
 	must(t, released.All[1].Unpack("w2", rack.Add("w", "192.0.2.1").Root))

@@ -157,6 +157,10 @@ func WithVersionOf(image, other string) string {
 
 // ConfigMapValue returns a key of the first ConfigMap that has it in a stream of objects.
 func ConfigMapValue(objects []byte, key string) ([]byte, error) {
+	// Since v1.37, kubeadm reports on the patches that it reads before it prints the first object.
+	for bytes.HasPrefix(objects, []byte("[")) {
+		_, objects, _ = bytes.Cut(objects, []byte("\n"))
+	}
 	for decoder := yaml.NewDecoder(bytes.NewReader(objects)); ; {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {

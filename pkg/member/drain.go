@@ -9,6 +9,3 @@ type DrainStatus struct {
 	Reason  string    `json:"reason,omitempty"` // the remaining pods, and what blocks each
 	RetryAt time.Time `json:"retryAt,omitzero"` // the next attempt, after a timeout
 }
-
-// TaskScaleDown is the removal of a surplus control plane. It needs a drain, but no upkeep turn.
-const TaskScaleDown Task = "scale-down"

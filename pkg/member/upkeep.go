@@ -16,26 +16,11 @@ type UpkeepStatus struct {
 	Deferred bool `json:"deferred,omitempty"`
 	// Coordinated says that its agent asks a control plane for turns. Agents of 6396cf5 do not.
 	Coordinated bool `json:"coordinated,omitempty"`
+	// Revision is the spec revision that a host configuration task concerns.
+	Revision uint64 `json:"revision,omitempty"`
+	// Stalled is set while a running task only waits, or keeps failing.
+	Stalled bool `json:"stalled,omitempty"`
 }
-
-// Task is a kind of upkeep.
-type Task string
-
-// Tasks. All but snapshots are done in turns.
-const (
-	TaskUpgrade  Task = "upgrade"
-	TaskRenewCA  Task = "ca-renewal"
-	TaskReboot   Task = "reboot"
-	TaskSnapshot Task = "snapshot"
-	TaskAgent    Task = "agent-upgrade" // its state is in AgentStatus
-	TaskDefrag   Task = "defragmentation"
-
-	TaskConfigure Task = "reconfiguration" // of the control plane and the kubelet
-	TaskRuntime   Task = "runtime-upgrade" // of containerd, runc and the CNI plugins
-)
-
-// IsRollout reports whether a spec revision starts the task, and a server can roll it back.
-func (t Task) IsRollout() bool { return t == TaskUpgrade || t == TaskConfigure || t == TaskRuntime }
 
 // States of a task.
 const (

@@ -71,12 +71,17 @@ func Episodes(servers []member.History, now time.Time) (all []Episode) {
 }
 
 func kindOf(spans []Span) string {
-	for _, k := range [][2]string{
-		{member.DoingRestore, "restore"}, {string(member.Deciding), "formation"}, {string(member.Initialising), "formation"}, {string(member.TaskUpgrade), "upgrade"},
-		{member.DoingAgent, "agent-upgrade"}, {string(member.TaskReboot), "reboot"}, {string(member.TaskRenewCA), "ca-renewal"},
-		{string(member.TaskDefrag), "defragmentation"},
+	kinds := [][2]string{{member.DoingRestore, "restore"}, {string(member.Deciding), "formation"}, {string(member.Initialising), "formation"}}
+	for _, t := range member.Tasks() {
+		if t.Task == member.TaskAgent {
+			kinds = append(kinds, [2]string{member.DoingAgent, string(t.Task)})
+		} else if t.Turn {
+			kinds = append(kinds, [2]string{string(t.Task), string(t.Task)})
+		}
+	}
+	for _, k := range append(kinds, [][2]string{
 		{member.DoingRejoin, "recovery"}, {string(member.Joining), "join"}, {string(member.Leaving), "leave"}, {string(member.Identity), "restart"}, {string(member.Preparing), "restart"},
-	} {
+	}...) {
 		if slices.ContainsFunc(spans, func(s Span) bool { return s.Doing == k[0] }) {
 			return k[1]
 		}

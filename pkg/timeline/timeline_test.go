@@ -41,6 +41,16 @@ func TestEpisodes(t *testing.T) {
 	}
 }
 
+func TestTasksNameTheirEpisodes(t *testing.T) {
+	for _, task := range []member.Task{member.TaskReboot, member.TaskConfigure, member.TaskRuntime, member.TaskHost} {
+		running := member.Status{Upkeep: member.UpkeepStatus{Task: task, State: member.UpkeepRunning}}
+		all := Episodes([]member.History{history("cp1", "0s "+running.Doing()+" 1m ready")}, start.Add(time.Hour))
+		if len(all) != 1 || all[0].Kind != string(task) {
+			t.Errorf("a planned %s is listed as %+v", task, all)
+		}
+	}
+}
+
 func TestNamesAreText(t *testing.T) {
 	svg := Episodes([]member.History{history("<script>&", "0s </title><b> 0s identity 1s <x>")}, start.Add(time.Minute))[0].SVG()
 	if err := xml.Unmarshal([]byte(svg), new(struct{})); err != nil || strings.Contains(svg, "<script") || strings.Contains(svg, "<x>") {

@@ -8,6 +8,7 @@ package host
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,10 +76,11 @@ func (h *Host) anyVersion() bool { return h.formed() || len(h.Cluster.Programs) 
 
 // Prepare makes this server fit for kubeadm, or says what hinders it. report
 // hears of each step as it begins, and how artefacts come. It may be called again at
-// any time.
+// any time. On a node, a failed step does not stop the others, so that new settings still reach containerd.
 func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) error {
 	var images []string
 	var now member.Preparation
+	var failures error
 	progress := func(step string) {
 		now.Step = step
 		report(now)
@@ -89,9 +91,9 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 		do   func(ctx context.Context) error
 	}{
 		{"runtime", h.recoverRuntime},
-		{"space", func(context.Context) error { return h.checkSpace() }},
+		{"space", func(context.Context) error { return h.firstBootOnly(h.checkSpace()) }},
 		{"programs", func(ctx context.Context) error { return h.installPrograms(ctx, progress) }},
-		{"kernel and hardware", func(context.Context) error { return h.checkSystem() }},
+		{"kernel and hardware", func(context.Context) error { return h.firstBootOnly(h.checkSystem()) }},
 		{"swap", h.disableSwap},
 		{"kernel modules", func(ctx context.Context) error { return h.loadModules(ctx, progress) }},
 		{"artefacts", func(ctx context.Context) error {
@@ -123,10 +125,22 @@ func (h *Host) Prepare(ctx context.Context, report func(member.Preparation)) err
 	} {
 		progress(s.name)
 		if err := s.do(ctx); err != nil {
-			return fmt.Errorf("preparing this server (%s): %w", s.name, err)
+			failures = errors.Join(failures, fmt.Errorf("preparing this server (%s): %w", s.name, err))
+		}
+		if failures != nil && !h.formed() || ctx.Err() != nil {
+			return cmp.Or(failures, context.Cause(ctx))
 		}
 	}
 	progress("")
+	return failures
+}
+
+// firstBootOnly turns a reason to refuse a new server into a warning on a node, whose health checks report it.
+func (h *Host) firstBootOnly(err error) error {
+	if err == nil || !h.formed() {
+		return err
+	}
+	h.Log.Warn("this node does not meet the requirements for a new server", "error", err)
 	return nil
 }
 

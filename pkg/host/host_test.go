@@ -349,3 +349,14 @@ func TestRunQuotesWhatWasSaid(t *testing.T) {
 		t.Errorf("got %q, %v", out, err)
 	}
 }
+
+func TestOnlyANewServerNeedsDiskSpace(t *testing.T) {
+	h, m := setUp(t)
+	m.free = 900 << 20
+	for _, formed := range []bool{false, true} {
+		h.Formed = func() bool { return formed }
+		if err := h.Prepare(t.Context(), func(member.Preparation) {}); (err == nil) != formed {
+			t.Errorf("formed=%t: %v", formed, err)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package machine
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -86,13 +87,14 @@ func (p preparation) Prepare(ctx context.Context, report func(member.Preparation
 		p.log.Warn("the host firewall may block cluster traffic", "error", err)
 	}
 	report(member.Preparation{Step: "networkd"})
-	if err := p.keepRoutes(ctx); err != nil {
-		return err
+	networkd := p.keepRoutes(ctx)
+	if networkd != nil && !p.Formed() {
+		return networkd
 	}
 	if err := p.configureNetworkManager(ctx); err != nil { // most pod networks work regardless
 		p.log.Warn("cannot configure NetworkManager to ignore pod interfaces (see journalctl -u muster-host)", "error", err)
 	}
-	return p.Host.Prepare(ctx, report)
+	return errors.Join(networkd, p.Host.Prepare(ctx, report))
 }
 
 func (p preparation) configureNetworkManager(ctx context.Context) error {

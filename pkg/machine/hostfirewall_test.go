@@ -36,14 +36,20 @@ func TestHostFirewallComesFirst(t *testing.T) {
 			if err := os.CopyFS(root, fstest.MapFS{"usr/sbin/ufw": {}, "etc/ufw/ufw.conf": {Data: []byte("ENABLED=" + c.enabled)}, "etc/ufw/user.rules": {Data: []byte(c.rules)}}); err != nil {
 				t.Fatal(err)
 			}
-			h := &host.Host{Root: root, Prefix: layout.Local, Formed: func() bool { return c.formed }, Free: func(string) (uint64, error) { return 0, errors.New(nextStep) }}
+			ctx, stop := context.WithCancelCause(t.Context()) // a node continues after a failed step
+			defer stop(nil)
+			h := &host.Host{Root: root, Prefix: layout.Local, Log: slog.New(slog.DiscardHandler), Formed: func() bool { return c.formed },
+				Free: func(string) (uint64, error) {
+					stop(errors.New(nextStep))
+					return 0, context.Cause(ctx)
+				}}
 			h.Cluster.Spec.Host.OpenPorts, h.Cluster.Spec.Ports.Enrolment = c.allowed, 9762
 			p := preparation{Host: h, root: root, units: activeUnits{"ufw.service": true}, log: slog.New(slog.DiscardHandler),
 				setup: func(_ context.Context, r hostsetup.Request) error {
 					requested = r.Firewall.Name == "ufw" && len(r.Firewall.Rules) > 0
 					return c.fails
 				}}
-			err := p.Prepare(t.Context(), func(member.Preparation) {})
+			err := p.Prepare(ctx, func(member.Preparation) {})
 			var blocked interface{ BlocksPeers() string }
 			if err == nil || !strings.Contains(err.Error(), c.want) || requested != c.requested || errors.As(err, &blocked) == (c.want == nextStep) {
 				t.Errorf("got %v (requested: %t), want %q", err, requested, c.want)

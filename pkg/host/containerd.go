@@ -34,7 +34,7 @@ func ContainerdConfig(runc, sandbox string, extra map[string]map[string]any) ([]
 			"pinned_images": map[string]any{"sandbox": sandbox},
 			"registry":      map[string]any{"config_path": registries},
 		},
-		"io.containerd.cri.v1.runtime": map[string]any{
+		criRuntimePlugin: map[string]any{
 			"cni": map[string]any{"bin_dirs": []string{layout.CNIBinDir}, "conf_dir": layout.CNIConfDir},
 			"containerd": map[string]any{
 				"default_runtime_name": "runc",

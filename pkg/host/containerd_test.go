@@ -1,6 +1,8 @@
 package host
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/test/golden"
 )
 
@@ -29,8 +32,8 @@ func TestContainerdConfig(t *testing.T) {
 	golden.Compare(t, "testdata/sysctl.conf", string(sysctlConf(sysctls(true, "eth0.100", "uplink"))))
 }
 
-// containerd itself must read the file and keep what it says.
-func TestRealContainerdReadsTheConfig(t *testing.T) {
+func realContainerd(t *testing.T) string {
+	t.Helper()
 	containerd := os.Getenv("MUSTER_CONTAINERD")
 	if containerd == "" {
 		cache, err := os.UserCacheDir()
@@ -44,6 +47,28 @@ func TestRealContainerdReadsTheConfig(t *testing.T) {
 		slices.Sort(found)
 		containerd = found[len(found)-1]
 	}
+	return containerd
+}
+
+func TestCheckContainerd(t *testing.T) {
+	containerd := realContainerd(t)
+	h := &Host{Prefix: layout.Local, Run: func(ctx context.Context, _ string, args ...string) ([]byte, error) {
+		return Run(ctx, containerd, args...)
+	}}
+	for want, settings := range map[string]map[string]any{
+		"<nil>":                   {"containerd": map[string]any{"default_runtime_name": "crun", "runtimes": map[string]any{"crun": map[string]any{"runtime_type": "io.containerd.runc.v2"}}}},
+		"use one of: crun, runc":  {"containerd": map[string]any{"default_runtime_name": "crum", "runtimes": map[string]any{"crun": map[string]any{}}}},
+		"containerd rejects spec": {"max_container_log_line_size": "large"},
+	} {
+		if err := h.CheckContainerd(t.Context(), map[string]map[string]any{criRuntimePlugin: settings}); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+// containerd itself must read the file and keep what it says.
+func TestRealContainerdReadsTheConfig(t *testing.T) {
+	containerd := realContainerd(t)
 	for name, data := range configs(t) {
 		path := filepath.Join(t.TempDir(), name)
 		if err := os.WriteFile(path, data, 0o644); err != nil {

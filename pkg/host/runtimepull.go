@@ -27,12 +27,11 @@ const (
 // do the same. The check always passes if containerd stays, or cannot pull now, as at an air-gapped site.
 func (r *Runtime) pullTrial(ctx context.Context, pins []cluster.Pin) func(context.Context) error {
 	h, pass := r.Host, func(context.Context) error { return nil }
-	config, _ := os.ReadFile(h.path(containerdConfig)) // the trial pod reports a missing file
-	sandbox := configuredSandbox.FindStringSubmatch(string(config))
-	if sandbox == nil || !slices.ContainsFunc(pins, func(p cluster.Pin) bool { return p.Name == "containerd" }) {
+	image := h.sandboxInUse()
+	if image == "" || !slices.ContainsFunc(pins, func(p cluster.Pin) bool { return p.Name == "containerd" }) {
 		return pass
 	}
-	image, platforms := sandbox[1], []string{"--platform", "linux/" + h.Arch, "--platform", foreignPlatform}
+	platforms := []string{"--platform", "linux/" + h.Arch, "--platform", foreignPlatform}
 	err := h.pullAndRemove(ctx, sandboxPullTimeout, image, platforms)
 	if err != nil { // a mirror may have only the servers' platforms
 		platforms = platforms[:2]
@@ -58,6 +57,20 @@ func (r *Runtime) pullTrial(ctx context.Context, pins []cluster.Pin) func(contex
 			}
 		}
 	}
+}
+
+// PullImage has containerd pull the pause image again, to test the proxy, the CAs and the registry settings.
+func (h *Host) PullImage(ctx context.Context) error {
+	return egress.ExplainPull(h.pullAndRemove(ctx, sandboxPullTimeout, h.sandboxInUse(), []string{"--platform", "linux/" + h.Arch}))
+}
+
+// sandboxInUse returns the pause image in containerd's configuration, or "".
+func (h *Host) sandboxInUse() string {
+	config, _ := os.ReadFile(h.path(containerdConfig)) // the trial pod reports a missing file
+	if match := configuredSandbox.FindSubmatch(config); match != nil {
+		return string(match[1])
+	}
+	return ""
 }
 
 // pullAndRemove has the daemon pull an image, and removes it so that the next pull downloads it again.

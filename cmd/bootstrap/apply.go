@@ -30,9 +30,10 @@ user-data, or is not supported in a running cluster. If any change is unsupporte
 applied.
 
 With --yes, FILE becomes the next revision. Each server saves the revision, and restarts its
-agent if the change affects that server. bootstrap status shows which servers are still on an
-older revision, and why. Kubernetes and the routers are not affected, unless the output reports
-that servers will be removed, upgraded or reconfigured.
+agent if the change affects that server. Host settings, such as containerd's or the firewall,
+are tried on one server first, and rolled back if they break it. bootstrap status shows which
+servers are still on an older revision, and why. Kubernetes is not affected, unless the output
+reports that servers will be removed, upgraded or reconfigured.
 
 To avoid overwriting a concurrent change, do a dry run first, then set --revision to the
 revision number shown in its output.

@@ -266,3 +266,23 @@ func TestTableAfterRestore(t *testing.T) {
 		}
 	}
 }
+
+func TestSchemaCoversUpkeepTasksAndTrials(t *testing.T) {
+	schema, err := jsonschema.NewCompiler().Compile("../../docs/status.schema.json#/$defs/server")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, traits := range member.Tasks() {
+		if !traits.Turn || traits.Task == member.TaskAgent { // these are not in the upkeep status
+			continue
+		}
+		s := situations()["ready"][1]
+		s.Upkeep = member.UpkeepStatus{Task: traits.Task, State: member.UpkeepRunning, Revision: 3, Stalled: true}
+		s.Spec = member.SpecStatus{Revision: 2, Newest: 3, Tries: true, Tried: 2}
+		text, _ := json.Marshal(s)
+		document, _ := jsonschema.UnmarshalJSON(bytes.NewReader(text))
+		if err := schema.Validate(document); err != nil {
+			t.Errorf("%s: %v", traits.Task, err)
+		}
+	}
+}

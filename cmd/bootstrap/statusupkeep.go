@@ -41,12 +41,10 @@ func writeClusterUpkeep(w io.Writer, servers []member.Status) {
 	}
 	for _, s := range servers {
 		if s.Upkeep.State == member.UpkeepRolledBack {
-			what := "rolled back the upgrade to Kubernetes " + s.Upkeep.Ordered
-			switch s.Upkeep.Task {
-			case member.TaskRuntime:
-				what = "rolled back a runtime upgrade"
-			case member.TaskConfigure:
-				what = "rolled back a configuration change"
+			task := cmp.Or(s.Upkeep.Task, member.TaskUpgrade)
+			what := "rolled back " + cmp.Or(task.Traits().Rollout, "a change")
+			if task == member.TaskUpgrade {
+				what = "rolled back the upgrade to Kubernetes " + s.Upkeep.Ordered
 			}
 			fmt.Fprintf(w, "WARNING: %s %s. Upgrades and reboots are stopped on all servers; see docs/runbook.md, \"Upkeep is stuck\".\n", s.Name, what)
 		}

@@ -31,7 +31,8 @@ and without --yes, it stops after showing the changes.
 
 The servers carry out the rollout themselves. If you interrupt the command, run it again
 to keep following. If upkeep is paused or the maintenance window is closed, it exits with
-0 once the servers have saved the revision.
+0 once the servers have saved the revision. Host settings, such as containerd's or the
+firewall, are tried on one server first, and do not wait for the window.
 
 Examples:
   userdata apply

@@ -142,6 +142,8 @@ type SpecRequest struct {
 	Sum string `json:"sum,omitempty"`
 	// Narrow says that the caller knows that workers get less than control planes.
 	Narrow bool `json:"narrow,omitempty"`
+	// Tries is set if the caller can try a revision. Other callers get only one that the control plane runs.
+	Tries bool `json:"tries,omitempty"`
 }
 
 // ControlPlane is what control planes do for other servers, whose rows are in their

@@ -50,7 +50,7 @@ const (
 	UpkeepTurn     UpkeepStep = "turn"     // say whether the caller may do a task now
 )
 
-// UpkeepRequest asks for one step; the other fields are for a report.
+// UpkeepRequest asks for one step; Text is a report, or the spec for UpkeepCheckHost.
 type UpkeepRequest struct {
 	Step   UpkeepStep    `json:"step"`
 	Task   member.Task   `json:"task,omitempty"`
@@ -66,6 +66,8 @@ type TurnRequest struct {
 	Task member.Task `json:"task"`
 	// Target is the version of an upgrade, or the sha256 of an agent.
 	Target string `json:"target,omitempty"`
+	// Revision is the spec revision whose host settings the caller wants to try.
+	Revision uint64 `json:"revision,omitempty"`
 	// Claimed says that the caller's status has claimed the turn for at least ClaimedFor.
 	Claimed    bool          `json:"claimed,omitempty"`
 	ClaimedFor time.Duration `json:"claimedFor,omitempty"`
@@ -87,6 +89,7 @@ type UpkeepReply struct {
 	Edits []string   `json:"edits,omitempty"`
 	Turn  TurnReply  `json:"turn,omitzero"`
 	Drift DriftReply `json:"drift,omitzero"`
+	Host  HostCheck  `json:"host,omitzero"`
 	Drain DrainReply `json:"drain,omitzero"` // evict
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/allowlist"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/elasticip"
@@ -75,6 +76,9 @@ type Machine struct {
 	LocalEndpoint seam.LocalEndpoint
 	// KubeHost may be nil, which disables the checks of system pods, kubelets and LoadBalancer addresses.
 	KubeHost seam.KubeHost
+	// Trials and HostTester may both be nil. The server then adopts every revision at once.
+	Trials     seam.Trials
+	HostTester seam.HostTester
 }
 
 // Agent is one run of the agent. Each feature is a package under internal/.
@@ -114,16 +118,19 @@ func New(m Machine) *Agent {
 	})
 	a := &Agent{Machine: m, session: s}
 
-	// These two refer to features that are constructed further down.
+	// These refer to features that are constructed further down.
 	servers := func(ctx context.Context) []member.Status { return a.status.Reporter.Servers(ctx) }
+	checkHost := func(ctx context.Context, text string) (agent.HostCheck, error) {
+		return a.rollout.Host.Check(ctx, text)
+	}
 	etcdDiverged := func(ctx context.Context) bool { return a.restore.Repair.Diverged(ctx) }
 
 	a.kubeProbes = kubeprobes.New(s, kubeprobes.Deps{Host: m.KubeHost, Services: k, Prober: func() kubeprobes.Prober { return a.prober }})
 	a.prober = probes.New(s, probes.Deps{Host: m.Probes, Sources: []probes.Source{a.kubeProbes}, Kubelet: a.kubeProbes.Kubelet, Leaving: func() bool { return m.Journal.Done(StepLeaving) }})
-	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Configuration: host.Reconfigurer, Ledger: m.Authority, Disk: host.Disk, Verify: a.prober.Verify})
+	a.turns = turns.New(s, turns.Deps{Kubernetes: k, Etcd: k, Manifests: host.Upgrades, Configuration: host.Reconfigurer, Ledger: m.Authority, Disk: host.Disk, Verify: a.prober.Verify, CheckHost: checkHost})
 	a.rollout = rollout.New(s, rollout.Deps{
 		Revisions: m.Revisions, Program: m.Program, Programs: host.Programs, Upgrades: host.Upgrades, Gate: a.turns.Gate, Servers: servers,
-		Turns: host.Turns,
+		Turns: host.Turns, Trials: m.Trials, Host: m.HostTester,
 	})
 	a.link = onlink.New(s, onlink.Deps{Link: m.Link, Health: m.Health, EtcdDiverged: etcdDiverged})
 	a.routing = routing.New(s, routing.Deps{
@@ -144,11 +151,12 @@ func New(m Machine) *Agent {
 	a.upkeep = upkeep.New(s, upkeep.Deps{
 		Host: host, Certificates: m.Certificates, CAs: k, Names: k, Encryption: m.Encryption, Revisions: m.Revisions, Health: k,
 		Turns: a.turns, Servers: servers, SuspendIPs: a.elasticIPs.Suspend, Yield: a.link.Yield, AgentOnTrial: a.rollout.Agent.OnTrial,
+		Spec: a.rollout.Spec, Trials: m.Trials, HostTester: m.HostTester,
 	})
 	applier := apply.New(s, apply.Deps{Revisions: m.Revisions, Assigner: m.Assigner, Kubernetes: k, Spec: a.rollout.Spec, Servers: servers})
 	a.restore = etcdrestore.New(s, etcdrestore.Deps{
 		Restorer: host.Restorer, Etcd: host.Etcd, Journal: m.Journal, Encryption: m.Encryption, Revisions: m.Revisions,
-		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install,
+		Upgrades: host.Upgrades, Kubernetes: k, InstallVersion: a.rollout.Version.Install, Publisher: host.Publisher,
 	})
 	a.allowlist = allowlist.New(s, allowlist.Deps{Firewall: m.Firewall, Store: m.Allowlist})
 	a.serving = servingcerts.New(s, servingcerts.Deps{AdminAPI: m.AdminAPI})

@@ -47,7 +47,7 @@ func TestPoolsInUseStay(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			w.pass(4 * time.Minute)
+			w.pass(6 * time.Minute)
 			return r
 		}
 		if r := apply("{name: a, addresses: [147.75.40.8/29]}"); r.Refused != "" || r.Is != 1 {

@@ -74,10 +74,10 @@ func (f fakeDirectory) Start(ctx context.Context, run DirectoryRun) error {
 	if run.Epoch > w.book.epoch && f.s.state.HoldsGo() {
 		w.book.epoch, w.book.generation = run.Epoch, 0
 	}
-	if run.Make && (w.book.lease.Generation != run.Generation || !w.book.lease.Mine(f.s.inst)) {
-		w.t.Errorf("%s makes generation %d without the Lease", f.s.name, run.Generation)
-	}
 	if run.Make && run.Generation != w.book.generation {
+		if w.book.lease.Generation != run.Generation || !w.book.lease.Mine(f.s.inst) {
+			w.t.Errorf("%s makes generation %d without the Lease", f.s.name, run.Generation)
+		}
 		w.book.generation, w.book.lost = run.Generation, false
 		w.rows, w.holder = nil, "" // a new generation has only what Kubernetes mirrors
 		w.book.made = append(w.book.made, fmt.Sprintf("%d by %s", run.Generation, f.s.name))
@@ -265,8 +265,8 @@ func (f fakeDirectory) AcquireJoin(_ context.Context, inst string) (agent.JoinTu
 	if err != nil {
 		return agent.JoinTurn{}, err
 	}
-	if w.holder == "" || w.holder == inst {
-		w.holder = inst
+	if w.holder == "" || w.holder == inst || w.joinTurnLasts > 0 && time.Since(w.renewed) > w.joinTurnLasts {
+		w.holder, w.renewed = inst, time.Now()
 		w.token++
 		return agent.JoinTurn{Granted: true, Holder: inst, Token: w.token}, nil
 	}
@@ -278,6 +278,9 @@ func (f fakeDirectory) RenewJoin(_ context.Context, inst string, token int64) er
 	defer end()
 	if err == nil && (w.holder != inst || w.token != token) {
 		err = errors.New("the turn is not held")
+	}
+	if err == nil {
+		w.renewed = time.Now()
 	}
 	return err
 }

@@ -282,7 +282,7 @@ func TestNewNamesGetIntoCertificates(t *testing.T) {
 			t.Fatal(err)
 		}
 		said := ""
-		w.sees(5*time.Minute, "all certificates to have the new address", func() error {
+		w.sees(10*time.Minute, "all certificates to have the new address", func() error {
 			for _, name := range names {
 				said += w.status(name).Certificates.Detail + "\n"
 			}

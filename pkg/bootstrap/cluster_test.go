@@ -116,6 +116,8 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 	w.mu.Lock()
 	s.starts++
 	w.mu.Unlock()
+	trials := fakeTrials{fakeUpkeep{s}, spec, false}
+	spec = trials.begin()
 	if w.onStart != nil {
 		w.onStart(s, spec)
 	}
@@ -154,6 +156,9 @@ func (w *world) start(s *testServer, spec cluster.Cluster) {
 		},
 	}
 	m.LocalEndpoint = &s.localEndpoint
+	if !s.released {
+		m.Trials, m.HostTester = trials, fakeHostTester{s}
+	}
 	if w.shelf != nil {
 		m.Program = fakeProgram{s}
 	}

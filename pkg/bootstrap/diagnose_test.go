@@ -67,7 +67,7 @@ func (d *fakeDoctor) Unreached(_ context.Context, _ netip.Addr, ports []uint16) 
 	if len(ports) == 1 && !d.accepted {
 		return ports
 	}
-	return ports[1:]
+	return slices.DeleteFunc(slices.Clone(ports), func(port uint16) bool { return port != 2 })
 }
 
 func (s *testServer) ReportProblem(_ context.Context, node, text string) error {

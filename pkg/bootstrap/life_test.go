@@ -19,7 +19,8 @@ import (
 // driver, lifesteps_test.go the operations and faults, and liferules_test.go what must hold.
 
 var (
-	lifeSeeds = flag.Int("seeds", 0, "the number of schedules that TestLife runs")
+	lifeSeeds = flag.Int("seeds", 6, "the number of schedules that TestLife runs")
+	shrinks   = flag.Bool("shrink", true, "shrink the first schedule that fails")
 	firstSeed = flag.Int("seed", 1, "the first seed of TestLife")
 )
 
@@ -32,7 +33,7 @@ func TestLife(t *testing.T) {
 			if t.Run("all", s.run) {
 				return
 			}
-			if !shrunk.Swap(true) {
+			if *shrinks && !shrunk.Swap(true) {
 				s = s.shrink(t)
 			}
 			t.Errorf("to repeat: go test ./pkg/bootstrap -run TestLife -seed %d -seeds 1\n%s", seed, s)
@@ -113,6 +114,18 @@ type activeFault struct {
 const foundingVersion = "v1.36.8"
 
 func (s schedule) run(t *testing.T) {
+	inLife(t, s, func(_ *testing.T, l *life) {
+		for _, step := range s.steps {
+			l.rand = rand.New(rand.NewPCG(step.choice, 0))
+			l.log("%s", step.name)
+			step.do(l)
+			l.live(step.then)
+		}
+	})
+}
+
+// inLife forms a cluster, runs events, and requires that a good file then reaches every server.
+func inLife(t *testing.T, s schedule, events func(*testing.T, *life)) {
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
 		l := newLife(w, s)
 		defer func() {
@@ -120,23 +133,19 @@ func (s schedule) run(t *testing.T) {
 				t.Log(strings.Join(l.history, "\n"))
 			}
 		}()
-		for _, step := range s.steps {
-			l.rand = rand.New(rand.NewPCG(step.choice, 0))
-			l.log("%s", step.name)
-			step.do(l)
-			l.live(step.then)
-		}
+		events(t, l)
 		l.converge()
 	})
 }
 
 func newLife(w *world, s schedule) *life {
 	text := strings.NewReplacer("expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", "v1.37.0", foundingVersion).Replace(growing)
+	text = strings.Replace(text, "  network: {", `  network: {firewall: {mode: "on"}, `, 1)
 	switch s.endpoint {
 	case "link":
 		text = strings.Replace(text, "on: control-planes", "on: control-planes, via: link", 1)
 	case "local":
-		text, _, _ = strings.Cut(strings.Replace(text, `"203.0.113.10:6443"`, `{address: "api.lab.internal:6443", local: true}`, 1), "  network:")
+		text = strings.NewReplacer(`"203.0.113.10:6443"`, `{address: "api.lab.internal:6443", local: true}`, ", elasticIPs: [{address: 203.0.113.10/32, on: control-planes}]", "").Replace(text)
 	}
 	c, err := rollout.ParseSpec("the founding file", text)
 	if err != nil {
@@ -144,6 +153,7 @@ func newLife(w *world, s schedule) *life {
 	}
 	l := &life{keptCluster: &keptCluster{w, c}, endpoint: s.endpoint}
 	w.cluster, w.watchEvery, w.onStart, w.onJoin = c, time.Hour, l.agentStarts, l.controlPlaneJoins
+	w.turns.allowed, w.joinTurnLasts = 2, 3*time.Minute
 	w.book.vault.encrypts, w.book.configMaps = true, map[string]versioned{}
 	for _, server := range w.servers {
 		server.state, _, _ = election.Settle(nil, election.FromSpec(c.Spec), server.state.Hardware, server.inst)

@@ -18,6 +18,7 @@ import (
 type mistakes struct {
 	revisions map[string]int      // by mistake: how many revisions contain it
 	reached   map[string][]string // by mistake and role: the instances on which it took effect
+	forgiven  int                 // servers that were removed, any of which may have halted a rollout
 	numbers   []uint64            // of all revisions
 	rewound   bool                // a restore has rewound kubeadm's ConfigMaps
 }
@@ -50,7 +51,7 @@ func (l *life) reach(m mistake, s *testServer) {
 		return // workers hold no address, so they do not use the interface
 	}
 	l.mistakes.reached[key] = append(l.mistakes.reached[key], s.inst)
-	if got, revisions := len(l.mistakes.reached[key]), l.mistakes.revisions[m.name]; got > revisions {
+	if got, revisions := len(l.mistakes.reached[key]), l.mistakes.revisions[m.name]; got > revisions+l.mistakes.forgiven {
 		l.t.Errorf("a bad revision spreads: %s is server %d of its role to get the %s, which is in %d revisions", s.name, got, m.name, revisions)
 	}
 }
@@ -152,6 +153,7 @@ func (l *life) differences() (err error) {
 		compare("the revision", l.kept(name).Revision, l.revision)
 		compare("Kubernetes", u.version, want.Kubernetes.Version)
 		compare("containerd's configuration", runs.Containerd, want.Containerd)
+		compare("the proxy", runs.Proxy.HTTPS, want.Proxy.HTTPS)
 		compare("the firewall", runs.Network.Firewall.Trusted, want.Network.Firewall.Trusted)
 		compare("the kubelet's configuration", u.configured.Kubelet, want.Kubernetes.Kubelet)
 		if name[0] == 'c' {

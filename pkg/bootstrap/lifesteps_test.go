@@ -148,7 +148,21 @@ var (
 		undo: func(c *cluster.Cluster) { c.Spec.Network.Link.Interface = "" },
 		isIn: func(c cluster.Cluster) bool { return c.Spec.Network.Link.Interface == missingInterface },
 	}
-	allMistakes = []mistake{undefinedRuntime, cuttingFirewall, wrongInterface, {
+	wrongRuncPath = mistake{
+		name: "runc path that starts no pods",
+		make: func(c *cluster.Cluster) {
+			c.Spec.Containerd.Extra = map[string]map[string]any{criPlugin: {"BinaryName": "/bin/false"}}
+		},
+		undo: undefinedRuntime.undo,
+		isIn: func(c cluster.Cluster) bool { return c.Spec.Containerd.Extra[criPlugin]["BinaryName"] != nil },
+	}
+	deadProxy = mistake{
+		name: "proxy that does not respond",
+		make: func(c *cluster.Cluster) { c.Spec.Proxy.HTTPS = "http://proxy.example:3128" },
+		undo: func(c *cluster.Cluster) { c.Spec.Proxy = cluster.Proxy{} },
+		isIn: func(c cluster.Cluster) bool { return c.Spec.Proxy.HTTPS != "" },
+	}
+	allMistakes = []mistake{undefinedRuntime, cuttingFirewall, wrongInterface, wrongRuncPath, deadProxy, {
 		name: "broken API server flag",
 		make: func(c *cluster.Cluster) {
 			c.Spec.Kubernetes.APIServer.ExtraArgs = []cluster.ExtraArg{{Name: "broken", Value: "1"}}
@@ -227,6 +241,11 @@ func (l *life) edit(change func(*cluster.Cluster)) (accepted bool) {
 		l.t.Fatal(err)
 	}
 	r, err := l.controlPlane().Apply(l.t.Context(), true, spec.Text, nil)
+	if _, advice, found := strings.Cut(fmt.Sprint(err), "apply with --revision "); found {
+		var expected uint64
+		_, _ = fmt.Sscanf(advice, "%d", &expected)
+		r, err = l.controlPlane().Apply(l.t.Context(), true, spec.Text, &expected)
+	}
 	l.log("  revision %d to %d, Kubernetes %s; refused: %q; error: %v", r.Was, r.Is, file.Spec.Kubernetes.Version, r.Refused, err)
 	if errors.Is(err, apply.ErrInvalid) {
 		l.t.Fatal(err)
@@ -362,6 +381,7 @@ func (l *life) reinstalled(s *testServer) {
 	l.on(s.name, func(u *upkept) {
 		u.published = l.graves.buried[len(l.graves.buried)-1].upkept.published // it belongs to the cluster
 		delete(l.turns.atWork, s.name)
+		l.mistakes.forgiven++
 		l.install(s)
 	})
 }
@@ -380,13 +400,18 @@ func (l *life) replaceServer() {
 // replace reinstalls a server that is off, with the user-data of the formation.
 func (l *life) replace(name string) {
 	l.log("  replacing %s", name)
-	l.eventually(15*time.Minute, "the removal of "+name, func() error {
+	l.calm = time.Now()
+	for end := time.Now().Add(15 * time.Minute); ; l.live(5 * time.Second) {
 		rows, err := l.controlPlane().Members(l.t.Context())
 		if err == nil && slices.ContainsFunc(rows, func(m member.Member) bool { return m.Name == name }) {
 			_, err = l.controlPlane().Replace(l.t.Context(), true, name)
 		}
-		return err
-	})
+		if err == nil {
+			break
+		} else if time.Now().After(end) {
+			l.t.Fatalf("cannot replace %s: %v", name, err)
+		}
+	}
 	l.wipe(name)
 	l.reinstalled(l.named(name))
 	l.join(l.named(name))
@@ -423,6 +448,7 @@ func (l *life) removeWorker() {
 	if s := l.named("w2"); s.stop != nil && len(l.members()) > 4 {
 		_, err := l.server("w2").Leaving(l.t.Context(), true, OrderLeave)
 		l.log("  error: %v", err)
+		l.on("w2", func(*upkept) { l.mistakes.forgiven++ })
 	}
 }
 

@@ -79,6 +79,17 @@ func (r fakeReconfigurer) Continue(ctx context.Context, _ plan.Node) error {
 	})
 }
 
+func (r fakeReconfigurer) Republish(ctx context.Context, _ plan.Node) error {
+	if err := r.f.s.Healthy(ctx); err != nil {
+		return err
+	}
+	return r.f.do("", func(u *upkept) {
+		if u.configuration.Stage == plan.ReconfigureDone {
+			r.publish(max(u.configuration.Revision, r.f.s.world.named("cp1").upkept.published))
+		}
+	})
+}
+
 // publish writes kubeadm's ConfigMaps, which only a control plane can do. The world is locked.
 func (r fakeReconfigurer) publish(revision int) {
 	if r.f.s.name[0] == 'c' {

@@ -21,6 +21,7 @@ func (a *Agent) Run(ctx context.Context, serveLocal func(context.Context, *Serve
 	work.Go(func() error { return serveLocal(ctx, a.server) })
 	work.Go(func() error { return a.Outward.Run(ctx) })
 	work.Go(func() error { return a.status.Monitor.Run(ctx) })
+	work.Go(func() error { return a.upkeep.HostTrial.Run(ctx) })
 	work.Go(func() error {
 		err := a.boot(ctx, work)
 		if cause := session.PermanentCause(err); cause != nil && ctx.Err() == nil {
@@ -110,8 +111,6 @@ func (a *Agent) boot(ctx context.Context, work *errgroup.Group) error {
 // serveAsMember obtains a role, runs the node, and eventually leaves the cluster. The member's background
 // tasks keep running if another step fails permanently, and stop when this server leaves.
 func (a *Agent) serveAsMember(ctx context.Context, work *errgroup.Group, d election.Decree) error {
-	running, revisionErr := a.Revisions.Running()
-	a.rollout.Spec.SetActive(running.Revision, revisionErr)
 	memberCtx := a.membership.Leaver.MemberContext(ctx)
 	if a.Journal.Done(StepControlPlane) || a.Journal.Done(StepWorker) {
 		work.Go(func() error { return a.status.Node.CheckRemoved(memberCtx, d) })
@@ -143,6 +142,11 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 		stop()
 		return nil
 	})
+	// A server that restores the cluster has nobody to follow until it is a node.
+	follow := sync.OnceFunc(func() { work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) }) })
+	if _, restores := a.restore.Rebuilder.Pending(); !restores {
+		follow()
+	}
 	err := a.becomeNode(ctx, work, d, role)
 	if err == nil {
 		controlPlane := d.Mine || role == member.ControlPlane
@@ -152,7 +156,7 @@ func (a *Agent) runNode(ctx context.Context, work *errgroup.Group, d election.De
 		}
 		a.elasticIPs.Go(func() { a.routing.Services.Run(ctx, controlPlane) })
 		work.Go(func() error { return a.systemPods.Run(ctx, controlPlane) })
-		work.Go(func() error { return a.rollout.Follower.Run(ctx, d, role) })
+		follow()
 		work.Go(func() error { return a.upkeep.Certificates.Run(ctx, d, role) })
 		work.Go(func() error { return a.upkeep.Scheduler.Run(ctx) })
 		if controlPlane {
@@ -175,15 +179,14 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	if err := a.catchUp(ctx, d); err != nil {
 		return err
 	}
-	// A new spec revision may turn the firewall off.
-	if err := a.formation.Node.AwaitFirewall(ctx, a.catchUp); err != nil {
+	if err := a.formation.Node.AwaitFirewall(ctx); err != nil {
 		return err
 	}
 	if err := a.endpoint.Start(ctx, work, d.Mine || role == member.ControlPlane); err != nil {
 		return err
 	}
 	if !d.Mine && role != member.ControlPlane {
-		return a.formation.Node.JoinWorker(ctx, d)
+		return a.formation.Node.JoinWorker(ctx, work, d)
 	}
 	if err := a.rollout.Follower.FetchFullSpec(ctx, d); err != nil {
 		return err
@@ -200,14 +203,16 @@ func (a *Agent) becomeNode(ctx context.Context, work *errgroup.Group, d election
 	var err error
 	if d.Mine {
 		work.Go(func() error { return a.formation.Node.RecordSealed(ctx) })
-		err = a.formation.Node.Init(ctx, d)
+		err = a.formation.Node.Init(ctx, work, d)
 	} else if err = a.restore.Rebuilder.Build(ctx); err == nil {
 		err = a.formation.Node.JoinControlPlane(ctx, work, d)
 	}
 	if err == nil {
 		startLink()
 		work.Go(func() error { return a.applyAddons(ctx, d.Mine) })
-		work.Go(func() error { return a.routing.Assigner.Run(ctx, a.serving.NodeAddresses()) })
+		if _, trying := a.rollout.Spec.Pending(); !trying { // a rollback could not take back addresses from a new pool
+			work.Go(func() error { return a.routing.Assigner.Run(ctx, a.serving.NodeAddresses()) })
+		}
 		work.Go(func() error { return a.serving.Run(ctx) })
 	}
 	return err
@@ -218,11 +223,7 @@ func (a *Agent) catchUp(ctx context.Context, d election.Decree) error {
 	if _, restores := a.restore.Rebuilder.Pending(); d.Phase != election.PhaseSealed || a.session.HasNode() || restores {
 		return nil
 	}
-	// An agent upgrade needs its systemd unit, which host preparation installs.
-	if err := a.session.Preparation.Await(ctx); err != nil {
-		return err
-	}
-	return a.rollout.Follower.CatchUp(ctx, d)
+	return a.rollout.Follower.CatchUp(ctx)
 }
 
 // applyAddons runs concurrently with joins, because a node is not Ready until the pod network add-on is

@@ -102,9 +102,11 @@ func upgradeAtScale(t *testing.T, servers, percent int) (load upkeepLoad) {
 		w.file.Spec.Upkeep = cluster.Upkeep{MaxUnavailable: fmt.Sprint(percent, "%")}
 		before := w.turns.calls.Load()
 		w.order("v1.37.1")
-		took := w.await(2*time.Hour, servers-notReady, "upgraded", func(s *testServer) bool { return s.upkept.version == "v1.37.1" && s.upkept.turn == Turn{} })
+		took := w.await(2*time.Hour, servers-notReady, "ready and upgraded", func(s *testServer) bool {
+			return !s.notReady && s.upkept.version == "v1.37.1" && s.upkept.turn == Turn{}
+		})
 		load.upgrading = float64(w.turns.calls.Load()-before) / took.Seconds()
-		if w.count(func(s *testServer) bool { return s.upkept.cordoned }) > 0 || w.turns.atMax < (atOnce+1)/2 {
+		if w.count(func(s *testServer) bool { return s.upkept.cordoned && !s.notReady }) > 0 || w.turns.atMax < (atOnce+1)/2 {
 			t.Errorf("a node is still cordoned, or only %d of %d slots were used", w.turns.atMax, atOnce)
 		}
 

@@ -91,7 +91,7 @@ func (f fakeAuthority) WriteConfigMap(ctx context.Context, name string, data map
 	return strconv.Itoa(next), nil
 }
 
-// fakeRevisions is one server's disk; own is its cluster file.
+// fakeRevisions is one server's disk; own is the cluster file that its agent started with.
 type fakeRevisions struct {
 	s   *testServer
 	own cluster.Cluster
@@ -115,11 +115,10 @@ func (f fakeRevisions) Keep(spec member.Spec) (bool, error) {
 	if f.s.diskFull.Load() {
 		return false, syscall.ENOSPC
 	}
-	before := f.s.follows(f.own)
 	f.s.world.mu.Lock()
 	f.s.kept = spec
 	f.s.world.mu.Unlock()
-	return len(change.Between(before, f.s.follows(f.own))) > 0, nil
+	return len(change.Between(f.own, f.s.follows(f.own))) > 0, nil
 }
 
 // follows is the cluster file that an agent of this server runs by.
@@ -288,9 +287,9 @@ func TestApplyWaitsForATrial(t *testing.T) {
 			t.Errorf("started %d times, expected %d; says %q", cp1.starts, before, lag)
 		}
 		trial(false)
-		w.pass(30 * time.Second)
-		if got := cp1.agent().Cluster.Spec.Network.Firewall.Mode; cp1.starts != before+1 || got != "on" {
-			t.Errorf("started %d times, expected %d; the firewall is %q", cp1.starts, before+1, got)
+		w.pass(time.Minute) // the agent restarts before and after the trial of the firewall
+		if got := cp1.agent().Cluster.Spec.Network.Firewall.Mode; cp1.starts != before+2 || got != "on" {
+			t.Errorf("started %d times, expected %d; the firewall is %q", cp1.starts, before+2, got)
 		}
 	})
 }

@@ -24,19 +24,24 @@ type keptCluster struct {
 }
 
 func inUpkeep(t *testing.T, test func(t *testing.T, w *keptCluster)) {
+	inUpkeepAt(t, "v1.37.0", test)
+}
+
+func inUpkeepAt(t *testing.T, version string, test func(t *testing.T, w *keptCluster)) {
 	t.Parallel()
 	inWorld(t, 3, 2, func(t *testing.T, w *world) {
-		c, err := rollout.ParseSpec("five", strings.Replace(growing, "expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", 1))
+		c, err := rollout.ParseSpec("five", strings.NewReplacer("expect: 1, controlPlanes: 1", "expect: 5, controlPlanes: 3", "v1.37.0", version).Replace(growing))
 		if err != nil {
 			t.Fatal(err)
 		}
 		w.cluster, w.watchEvery = c, time.Minute
 		for _, s := range w.servers {
 			s.state, _, _ = election.Settle(nil, election.FromSpec(c.Spec), s.state.Hardware, s.inst)
+			s.upkept.version = version
 		}
 		w.form()
 		w.pass(time.Minute)
-		w.runs("v1.37.0", "")
+		w.runs(version, "")
 		test(t, &keptCluster{w, c})
 	})
 }

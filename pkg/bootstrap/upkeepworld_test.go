@@ -42,6 +42,7 @@ type upkept struct {
 	configuring      cluster.Kubernetes // as of the start of the latest reconfiguration
 	published        int                // on cp1, for the cluster
 	large            *largeDatabase
+	trial            plan.Trial
 }
 
 // fakeUpkeep is the hands of upkeep. What they do is in world.did.
@@ -49,7 +50,7 @@ type fakeUpkeep struct{ s *testServer }
 
 func (s *testServer) upkeep() Upkeep {
 	f := fakeUpkeep{s}
-	return Upkeep{Runtime: fakeRuntime{f}, Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Reconfigurer: fakeReconfigurer{f}, Defragmenter: &s.database}
+	return Upkeep{Runtime: fakeRuntime{f}, Turns: f, Programs: f, Upgrades: f, System: f, CAs: f, Etcd: f, Snapshots: sizedSnapshots{fakeSnapshots{f}}, Restorer: fakeRestore{f}, Disk: f, Reconfigurer: fakeReconfigurer{f}, Publisher: fakeReconfigurer{f}, Defragmenter: &s.database}
 }
 
 func (f fakeUpkeep) get() upkept {

@@ -66,7 +66,7 @@ func TestWorkersGetWhatTheyRunBy(t *testing.T) {
 		if whole.Revision != 1 || !strings.Contains(whole.Text, "for-control-planes") {
 			t.Errorf("the control plane keeps revision %d:\n%s", whole.Revision, whole.Text)
 		}
-		if s := w.status("w2"); s.Spec != (member.SpecStatus{Revision: 1, Newest: 1}) || s.Problem != "" || w.named("w2").starts > 2 {
+		if s := w.status("w2"); s.Spec != (member.SpecStatus{Revision: 1, Newest: 1, Tries: true, Tried: 1}) || s.Problem != "" || w.named("w2").starts > 3 {
 			t.Errorf("after %d starts: %+v, %s", w.named("w2").starts, s.Spec, s.Problem)
 		}
 	})
@@ -98,7 +98,7 @@ func TestSpecForBothReleases(t *testing.T) {
 			if _, err := w.apply("cp1", true, nil, "  network: {", changes+"  network: {"); err != nil {
 				t.Fatal(err)
 			}
-			w.pass(time.Minute)
+			w.pass(3 * time.Minute)
 		}
 		apply(guarded)
 		if got := answer(agent.SpecRequest{}) + ", " + answer(agent.SpecRequest{Narrow: true}); got != "whole, narrow" {
@@ -165,7 +165,7 @@ func TestSpecReachesWhoLostItsRow(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.pass(3 * time.Minute)
-		if s := w.status("w2"); s.Spec != (member.SpecStatus{Revision: 1, Newest: 1}) {
+		if s := w.status("w2"); s.Spec != (member.SpecStatus{Revision: 1, Newest: 1, Tries: true, Tried: 1}) {
 			t.Errorf("%+v", s.Spec)
 		}
 	})
@@ -179,7 +179,7 @@ func TestWorkerBecomesControlPlane(t *testing.T) {
 		if _, err := w.apply("cp1", true, nil, "  network: {", guarded+"  network: {", "controlPlanes: 1", "controlPlanes: 3"); err != nil {
 			t.Fatal(err)
 		}
-		w.pass(time.Minute)
+		w.pass(3 * time.Minute)
 		w.add("cp3", len(w.servers))
 		cp3 := w.named("cp3")
 		cp3.joinCA = w.named("cp1").caHash()

@@ -39,6 +39,8 @@ type world struct {
 	approved      map[string]bool   // hardware
 	holder        string            // of the turn to join
 	token         int64
+	renewed       time.Time     // when the holder last did
+	joinTurnLasts time.Duration // without a renewal; 0 means no limit
 	releaseFails  bool
 	clockUnsynced bool
 	book          book
@@ -63,6 +65,7 @@ type testServer struct {
 
 	// A server reaches no peer while a switch has failed, or while its own settings cut it off.
 	partitioned, cutOff atomic.Bool
+	released            bool        // its agent cannot try a revision, as in 15ca649
 	diskFull            atomic.Bool // nothing can be written to /var/lib/muster
 
 	world   *world

@@ -67,25 +67,25 @@ var rules = table([]group{
 	{Apply, `takes effect immediately and does not affect existing members; if set to "known", gossip switches to the member key`, `spec.servers.enrol.by`},
 	{Apply, "takes effect immediately and does not affect existing members", `spec.servers.enrol.hardware spec.servers.enrol.inviters`},
 	{Apply, "servers upgrade to the pinned agent, one at a time", `spec.agent.from spec.agent.urls spec.agent.sha256`},
-	{Apply, "takes effect when the agent restarts", `spec.host.*`},
+	{Apply, "servers apply this in turn" + rolledBack, `spec.host.*`},
 	{NewServers, "installed at first boot; on existing servers, edit the authorized_keys files", `spec.ssh.*`},
-	{Apply, "on restart, the agent applies the new settings and restarts containerd; containers keep running", `spec.proxy.* spec.trust.*`},
-	{Apply, "on restart, the agent rewrites /etc/containerd/certs.d, which containerd reads for each pull", `spec.registries[] spec.registries[].*`},
+	{Apply, restartsContainerd, `spec.proxy.* spec.trust.*`},
+	{Apply, "servers rewrite /etc/containerd/certs.d in turn" + rolledBack, `spec.registries[] spec.registries[].*`},
 	{Apply, "a control plane installs, updates or removes kube-network-policies, whose image every node must be able to pull; existing NetworkPolicies are enforced only while it runs", `spec.network.networkPolicy.*`},
 	{NewCluster, "all nodes must use the same VXLAN settings at the same time", `spec.network.flannel.*`},
-	{Apply, "takes effect when the agent restarts; the server's name in the metadata must not change",
+	{Apply, "servers read their metadata again in turn" + rolledBack + "; the server's name in the metadata must not change",
 		`spec.platform spec.metadata.url spec.metadata.deadline spec.metadata.requireBGP`},
 	{NewServers, "stored only in user-data: on existing servers, add it to /etc/muster/cluster.yaml and restart muster.service", `apiToken`},
 	{Apply, "takes effect when the agent restarts", `spec.discovery[] spec.discovery[].static spec.discovery[].subnet spec.discovery[].dns spec.discovery[].multicast
 		spec.discovery[].packetAPI.url spec.discovery[].packetAPI.project spec.discovery[].packetAPI.tag spec.discovery[].packetAPI.metro spec.discovery[].eip
 		spec.static[] spec.static[].match.hostname spec.static[].match.mac spec.static[].match.address spec.static[].match.all spec.ports.metrics spec.report.userState spec.report.webhook spec.unsafe.stateFilesystem`},
-	{Apply, "the agent updates addresses and routes when it restarts", `spec.static[].addresses[].gateway
+	{Apply, "servers update their routes in turn" + rolledBack, `spec.static[].addresses[].gateway
 		spec.static[].bgpNeighbors[] spec.static[].bgpNeighbors[].customerAS spec.static[].bgpNeighbors[].customerIP spec.static[].bgpNeighbors[].peerAS
 		spec.static[].bgpNeighbors[].peerIPs spec.static[].bgpNeighbors[].multihop spec.static[].bgpNeighbors[].md5`},
-	{Apply, "on restart, the agent switches to the selected speaker (built-in or kube-vip) and removes any other speaker that it installed", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
-	{Apply, "on restart, the agents serve new addresses and release removed ones; new addresses are added to the API server certificates, one at a time",
+	{Apply, "control planes switch to the selected speaker (built-in or kube-vip) in turn, and remove any other speaker that muster installed", `spec.network.bgp.controlPlane spec.network.bgp.kubeVIP.image`},
+	{Apply, "control planes serve new addresses and release removed ones in turn; new addresses are added to the API server certificates",
 		`spec.network.elasticIPs[] spec.network.elasticIPs[].address spec.network.elasticIPs[].on`},
-	{Apply, "takes effect on each server when its agent restarts; the addresses can be unreachable until all agents have restarted",
+	{Apply, "servers apply this in turn" + rolledBack + "; the addresses can be unreachable until all servers have finished",
 		`spec.network.elasticIPs[].via spec.network.loadBalancer.pools[].via spec.network.link.interface`},
 	{Apply, "Services in the pool move to the selected addresses of the nodes", `spec.network.loadBalancer.pools[].of`},
 	{Apply, "if muster assigns the addresses, Services keep them; with another load balancer, run `bootstrap net render` again and apply the new configuration",
@@ -96,12 +96,12 @@ var rules = table([]group{
 	{Apply, "applies only to new assignments; Services keep their current addresses", `spec.network.bgp.maxPrefixes spec.network.loadBalancer.pools[].retired`},
 	{Apply, `if set to "own", Services without a class are left to another load balancer, and their addresses are no longer announced`, `spec.network.loadBalancer.class`},
 	{Apply, "the agent creates or deletes its probe pod when it restarts", `spec.network.probes`},
-	{Apply, "the agent updates the firewall when it restarts", `spec.network.firewall.mode spec.network.firewall.trusted spec.network.firewall.apiServerFrom spec.network.firewall.metadata
+	{Apply, "servers update their firewalls in turn" + rolledBack, `spec.network.firewall.mode spec.network.firewall.trusted spec.network.firewall.apiServerFrom spec.network.firewall.metadata
 		spec.network.firewall.allow[] spec.network.firewall.allow[].port spec.network.firewall.allow[].through spec.network.firewall.allow[].from`},
 	{Apply, "a control plane applies changed add-ons in order and deletes the objects of removed add-ons, except for Namespaces and CRDs",
 		`spec.addons[] spec.addons[].name spec.addons[].file spec.addons[].url spec.addons[].sha256 spec.addons[].inline spec.addons[].timeout
 		spec.addons[].wait[] spec.addons[].wait[].rollout spec.addons[].wait[].condition spec.addons[].wait[].of spec.addons[].wait[].crd spec.addons[].wait[].namespace`},
-	{Apply, "on restart, the agent rewrites the containerd configuration and restarts containerd; containers keep running", `spec.containerd.extra`},
+	{Apply, restartsContainerd, `spec.containerd.extra`},
 })
 
 // ruleOf is the rule of a field: its own, or that of all below a part of its path.
@@ -117,6 +117,12 @@ func ruleOf(field string) (r rule, known bool) {
 const (
 	restartsControlPlanes = "the affected components restart on one control plane at a time, and are rolled back if they fail"
 	restartsNodes         = "the affected components restart node by node, and are rolled back if they fail"
+)
+
+// The effects of host settings.
+const (
+	rolledBack         = ", and roll back if they stop working"
+	restartsContainerd = "servers restart containerd in turn" + rolledBack + "; containers keep running"
 )
 
 // ordered is what another version of Kubernetes means where the pins of its programs are given.

@@ -46,7 +46,6 @@ type reconfigurationFile struct {
 	Pending []string  `json:"pending,omitempty"` // components to restart, in order
 	Touched []string  `json:"touched,omitempty"` // components to restore in a rollback, last first
 	Publish bool      `json:"publish,omitempty"` // kubeadm's ConfigMaps differ
-	Repair  bool      `json:"repair,omitempty"`  // of ConfigMaps that a restore has rewound
 	Desired documents `json:"desired,omitempty"`
 	Former  documents `json:"former,omitempty"`
 	// Replaced is the start time of the container that has Component's former configuration.
@@ -129,16 +128,12 @@ func (r *Reconfigurer) prepare(ctx context.Context, n plan.Node) (*reconfigurati
 		return f, err
 	}
 	differs := func(name string) bool { return len(f.Former.changed(f.Desired, name)) > 0 }
-	// If this revision is already done, a restore has rewound the ConfigMaps. No dry run has shown
-	// manual changes to the files since, so they stay.
-	if f.Repair = last.Revision == f.Revision && last.Stage == plan.ReconfigureDone; !f.Repair {
-		if err := r.checkSafe(settings, f.Former, f.Desired); err != nil {
-			return f, err
-		}
-		for _, c := range []string{componentEtcd, componentAPIServer, "kube-controller-manager", "kube-scheduler", componentKubelet} {
-			if slices.ContainsFunc(filesOf(c), differs) || c == componentAPIServer && r.auditPolicyUnread(ctx) {
-				f.Pending = append(f.Pending, c)
-			}
+	if err := r.checkSafe(settings, f.Former, f.Desired); err != nil {
+		return f, err
+	}
+	for _, c := range []string{componentEtcd, componentAPIServer, "kube-controller-manager", "kube-scheduler", componentKubelet} {
+		if slices.ContainsFunc(filesOf(c), differs) || c == componentAPIServer && r.auditPolicyUnread(ctx) {
+			f.Pending = append(f.Pending, c)
 		}
 	}
 	if differs(kubeProxy) || proxy != nil && proxy.Metadata.CreationTimestamp.Before(f.ProxyChanged) {

@@ -184,12 +184,15 @@ func TestReconfigurer(t *testing.T) {
 			}
 		}
 		s.Write = writeWithParents
-		s.must(errors.Join(os.Remove(s.path(layout.Configuration)), s.inheritConfiguration(t.Context()))) // as after a join
-		// A restore rewinds the ConfigMaps. Repairing them keeps a manual change to a manifest.
-		s.must(s.writeAll(t.Context(), s.formed, time.Time{}))
+		// A restore rewinds the ConfigMaps. Publishing them again keeps a manual change to a manifest.
 		s.editFlag(manifests()[3], "v", "4")
-		s.runInterrupted()
+		s.must(errors.Join(os.Remove(s.path(layout.Configuration)), s.inheritConfiguration(t.Context()))) // as after a join
+		s.must(errors.Join(s.writeAll(t.Context(), s.formed, time.Time{}), s.markPublished(t.Context(), 0)))
+		s.must(s.Republish(t.Context(), self))
 		s.expectChanged(files + " kube-proxy kube-scheduler.yaml kubeadm-config kubelet-config")
+		if revision, err := s.Published(t.Context()); revision != 1 {
+			t.Errorf("revision %d is published, %v", revision, err)
+		}
 	})
 	t.Run("an interrupted rollback restores every component", func(t *testing.T) {
 		changeEverything(s.reset(t))

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
 	"time"
 
@@ -76,7 +75,11 @@ func (r *Reconfigurer) publish(ctx context.Context, n plan.Node, f *reconfigurat
 	if !r.controlPlane() {
 		return nil
 	}
-	if f.Publish {
+	published, err := r.Published(ctx)
+	if err != nil {
+		return err
+	}
+	if f.Publish || published < f.Revision { // a restore during the trial can have rewound the ConfigMaps
 		var settings cluster.Kubernetes
 		current, err := r.current(ctx)
 		if err = errors.Join(err, yaml.Unmarshal([]byte(f.Settings), &settings)); err != nil {
@@ -86,39 +89,30 @@ func (r *Reconfigurer) publish(ctx context.Context, n plan.Node, f *reconfigurat
 		if err != nil {
 			return err
 		}
-		if err := r.moveAddons(ctx, drift.Parse(current[configurationMap])["imageRepository"], config.Repository(settings)); err != nil {
-			return err
-		}
-		for _, name := range []string{kubeletMap, configurationMap} {
-			if err := r.writeShared(ctx, name, desired[name], r.Now()); err != nil {
-				return err
-			}
-		}
-	}
-	if f.Repair && slices.Contains(f.Touched, kubeProxy) {
-		if err := r.restartAllProxies(ctx); err != nil {
+		if err := r.publishShared(ctx, settings, current, desired); err != nil {
 			return err
 		}
 	}
+	return r.markPublished(ctx, f.Revision)
+}
+
+func (r *Reconfigurer) publishShared(ctx context.Context, settings cluster.Kubernetes, current, desired documents) error {
+	if err := r.moveAddons(ctx, drift.Parse(current[configurationMap])["imageRepository"], config.Repository(settings)); err != nil {
+		return err
+	}
+	for _, name := range []string{kubeletMap, configurationMap} {
+		if err := r.writeShared(ctx, name, desired[name], r.Now()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Reconfigurer) markPublished(ctx context.Context, revision int) error {
 	// In a conflict another control plane has written it. If its revision was older, this one tries again.
 	_, version, err := r.ConfigMap(ctx, publishedMap)
 	if err == nil {
-		_, err = r.WriteConfigMap(ctx, publishedMap, map[string]string{"revision": strconv.Itoa(f.Revision)}, version)
-	}
-	return err
-}
-
-// restartAllProxies does what kubectl rollout restart does. After a restore, the other nodes take no turn,
-// but their pods have started with the rewound ConfigMap.
-func (r *Reconfigurer) restartAllProxies(ctx context.Context) error {
-	api, err := r.admin()
-	if err != nil {
-		return err
-	}
-	patch := fmt.Appendf(nil, `{"spec":{"template":{"metadata":{"annotations":{%q:%q}}}}}`, annotationChanged, r.Now().UTC().Format(time.RFC3339))
-	err = api.Call(ctx, http.MethodPatch, kubeapi.At("/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"), patch, nil)
-	if kubeapi.HasCode(err, http.StatusNotFound) {
-		return nil
+		_, err = r.WriteConfigMap(ctx, publishedMap, map[string]string{"revision": strconv.Itoa(revision)}, version)
 	}
 	return err
 }

@@ -25,6 +25,7 @@ const (
 	Directory = "/var/lib/muster/directory"              // e<epoch>-g<generation>/
 	Revoked   = "/var/lib/muster/directory/revoked.json" // instances whose certificates are refused
 	Device    = "/var/lib/muster/device.json"
+	Trial     = "/var/lib/muster/trial.json"    // the latest revision whose host settings this server has tried
 	Spec      = "/var/lib/muster/spec.json"     // revision of the cluster's spec that this server runs by
 	Artifacts = "/var/lib/muster/artifacts"     // by sha256, and installed.json
 	Upgrade   = "/var/lib/muster/upgrade.json"  // the last exchange of agents

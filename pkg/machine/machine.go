@@ -32,6 +32,10 @@ import (
 
 // Open creates the adapters that depend only on this server.
 func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.Machine, error) {
+	before := revised.now.Spec
+	if err := revised.beginTrial(); err != nil {
+		log.Warn("cannot start the trial of a spec revision", "error", err)
+	}
 	c := revised.now
 	var none bootstrap.Machine
 	if err := errors.Join(os.MkdirAll(layout.State, 0o700), os.MkdirAll(layout.Run, 0o700)); err != nil {
@@ -66,7 +70,7 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 	return bootstrap.Machine{
 		Cluster: c, Log: log, Now: time.Now,
 		Notify:       func(text string) { notifyOnce(log, systemd.Status(text)) },
-		Metadata:     platform{cluster: c, file: layout.Device, timeout: copyTimeout, machine: here, member: func(h device.Hardware) bool { return isMember("/", h) }, log: log},
+		Metadata:     platform{cluster: c, onTrial: !sameMetadata(before, c.Spec), file: layout.Device, timeout: copyTimeout, machine: here, member: func(h device.Hardware) bool { return isMember("/", h) }, log: log},
 		Network:      kernelNetwork{network.New(layout.NetworkState, log)},
 		Firewall:     firewall.New(layout.FirewallState, log),
 		Allowlist:    allowlistFile{layout.Allowlist, c.Spec.ID},
@@ -88,6 +92,8 @@ func Open(ctx context.Context, revised *Revisions, log *slog.Logger) (bootstrap.
 		Health:       healthFor(c.Spec),
 		Clock:        clock{},
 		Revisions:    revised,
+		Trials:       revised,
+		HostTester:   hostTester{host.Host},
 		Program:      newProgram(c, have, units),
 		Outward:      events.For(c.Spec, log),
 		AdminAPI:     openAdminAPI,

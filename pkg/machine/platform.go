@@ -33,7 +33,10 @@ type platform struct {
 	machine metadata.Machine
 	// member says that the copy is of this server as a member; nil says that it is none.
 	member func(device.Hardware) bool
-	log    *slog.Logger
+	// onTrial is set while the settings that describe this server are being tried. The copy must then neither
+	// hide that they do not work, nor carry them into the next boot.
+	onTrial bool
+	log     *slog.Logger
 }
 
 // This is the server that the agent runs on.
@@ -68,7 +71,7 @@ func (p platform) Device(ctx context.Context, report func(error)) (device.Device
 	if err != nil {
 		return device.Device{}, err
 	}
-	if old != nil {
+	if old != nil && !p.onTrial {
 		policy.Deadline = min(policy.Deadline, p.timeout)
 	}
 	d, err := metadata.Poll(ctx, reader, policy, func(err error, _ int, _ time.Duration) { report(err) })
@@ -76,13 +79,16 @@ func (p platform) Device(ctx context.Context, report func(error)) (device.Device
 	case err == nil:
 		f := reader.Latest()
 		p.log.Info("metadata", "platform", f.Platform, "why", f.Why, "from", strings.Join(f.From, " "), "notes", strings.Join(f.Notes, "; "))
+		if p.onTrial {
+			return d, nil
+		}
 		err := p.store(d)
 		if old != nil && err != nil { // a formed node comes back on a full disk, too
 			p.log.Warn("metadata: cannot update the cached copy", "error", err)
 			err = nil
 		}
 		return d, err
-	case old != nil && ctx.Err() == nil:
+	case old != nil && ctx.Err() == nil && !p.onTrial:
 		p.log.Warn("metadata: using the cached copy from an earlier boot", "error", err)
 		return *old, nil
 	}

@@ -293,3 +293,24 @@ func silent(_ http.ResponseWriter, r *http.Request) {
 	<-r.Context().Done()
 	panic(http.ErrAbortHandler)
 }
+
+func TestPlatformIgnoresTheCopyDuringATrial(t *testing.T) {
+	service := newMetadataService(t)
+	whole := document(t)
+	service.give(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(whole) })
+	p := platform{onTrial: true, file: filepath.Join(t.TempDir(), "device.json"), timeout: time.Second, machine: owner(), log: slog.New(slog.DiscardHandler)}
+	p.cluster.Spec = cluster.Spec{Platform: cluster.PlatformPacket, MetadataSource: cluster.MetadataSource{URL: service.URL, Deadline: 30 * time.Second}}
+	d, err := p.Device(t.Context(), func(error) {})
+	if _, statErr := os.Stat(p.file); err != nil || statErr == nil {
+		t.Fatalf("expected metadata but no copy: %v, %v", err, statErr)
+	}
+
+	if err := p.store(d); err != nil {
+		t.Fatal(err)
+	}
+	service.give(http.NotFound)
+	p.cluster.Spec.MetadataSource.Deadline = 100 * time.Millisecond
+	if _, err := p.Device(t.Context(), func(error) {}); err == nil {
+		t.Error("the copy hides that the new URL does not work")
+	}
+}

@@ -32,6 +32,8 @@ type Revisions struct {
 	all  cluster.Spec    // the cluster's: what was kept as this agent began, else what it was founded with
 	path string
 
+	trying bool // now has the host settings of a trial; see beginTrial
+
 	mu      sync.Mutex
 	running member.Spec
 	now     cluster.Cluster // own, as far as running does not say otherwise
@@ -129,6 +131,7 @@ func (r *Revisions) Keep(spec member.Spec) (bool, error) {
 	if err := durable.WriteFile(r.path, append(data, '\n'), 0o600); err != nil {
 		return false, err
 	}
+	r.dropReplacedTrial(spec.Revision)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	differs := len(change.Between(r.now, next)) > 0

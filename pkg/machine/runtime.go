@@ -15,10 +15,7 @@ import (
 // withRuntime adds the upgraders of the container runtime and the pod network. spec is the cluster's,
 // because a joining server's own file may name another pod network.
 func withRuntime(u bootstrap.Upkeep, h *host.Host, have *artifacts, spec cluster.Spec) bootstrap.Upkeep {
-	kubelet := probepod.Kubelet{Root: "/"}
-	trial := probepod.Trial{Root: "/", Node: kubelet, Began: containers().Began, Journal: func(ctx context.Context) ([]byte, error) {
-		return host.Run(ctx, "journalctl", "--unit", layout.UnitContainerd, "--output", "cat", "--lines", "1000")
-	}}
+	kubelet, trial := probepod.Kubelet{Root: "/"}, newPodTrial()
 	programs := &host.Runtime{Host: h, Files: have.runtime, Trial: trial}
 	u.Runtime = programs
 	if spec.Network.PodNetwork == cluster.PodNetworkFlannel || h.Cluster.Spec.Network.PodNetwork == cluster.PodNetworkFlannel {
@@ -29,4 +26,10 @@ func withRuntime(u bootstrap.Upkeep, h *host.Host, have *artifacts, spec cluster
 		}
 	}
 	return u
+}
+
+func newPodTrial() probepod.Trial {
+	return probepod.Trial{Root: "/", Node: probepod.Kubelet{Root: "/"}, Began: containers().Began, Journal: func(ctx context.Context) ([]byte, error) {
+		return host.Run(ctx, "journalctl", "--unit", layout.UnitContainerd, "--output", "cat", "--lines", "1000")
+	}}
 }

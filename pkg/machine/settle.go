@@ -155,7 +155,7 @@ func (s *settler) bury(found durable.Found, is election.Hardware, traces string)
 		if err := os.RemoveAll(s.path(layout.PKI)); err != nil {
 			return fmt.Errorf("removing the keys of a previous installation: %w", err)
 		}
-		if err := os.RemoveAll(s.path(layout.Spec)); err != nil {
+		if err := errors.Join(os.RemoveAll(s.path(layout.Spec)), os.RemoveAll(s.path(layout.Trial))); err != nil {
 			return fmt.Errorf("removing the spec of a previous installation: %w", err)
 		}
 	}

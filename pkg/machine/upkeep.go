@@ -21,6 +21,7 @@ import (
 
 func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.Host, have *artifacts, saved snapshots, boot string) bootstrap.Upkeep {
 	upgrades := &kubeadm.Upgrades{Kubeadm: k, Prefix: h.Prefix, Containers: certificates.Containers, Run: host.Run, Now: time.Now}
+	reconfigurer := &kubeadm.Reconfigurer{Upgrades: upgrades, Halt: containers().Halt, Pull: containers().EnsureImage}
 	return bootstrap.Upkeep{
 		Turns:     turnFile(layout.Turn),
 		Programs:  host.Versions{Host: h, Files: have.versions},
@@ -32,7 +33,8 @@ func newUpkeep(k *kubeadm.Kubeadm, certificates *kubeadm.Certificates, h *host.H
 		Restorer:  newRestorer(k),
 		Disk:      system{},
 
-		Reconfigurer: &kubeadm.Reconfigurer{Upgrades: upgrades, Halt: containers().Halt, Pull: containers().EnsureImage},
+		Reconfigurer: reconfigurer,
+		Publisher:    reconfigurer,
 		Defragmenter: kubeadm.EtcdDefragmenter{Kubeadm: k, Containers: certificates.Containers},
 	}
 }

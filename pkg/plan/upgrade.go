@@ -39,6 +39,10 @@ func (v Version) Compare(o Version) int {
 	return cmp.Or(v.Major-o.Major, v.Minor-o.Minor, v.Patch-o.Patch)
 }
 
+// KubeletSkew is how many minor versions a kubelet may be behind the API server
+// (Kubernetes documentation, "Version Skew Policy").
+const KubeletSkew = 3
+
 // UpgradeProblem says why a cluster cannot go from one version of Kubernetes to another, ""
 // when it can. kubeadm goes up by one minor version at a time. A minor version back, etcd and
 // the objects in it may be of a form that the former one does not read.

@@ -19,7 +19,7 @@ import (
 // operator pins today's agent, and when one control plane runs it, one server joins as the
 // release has it and one as today's user-data have it. Then the release is pinned again,
 // and then today's; in a short run a control plane is taken there and back by hand, as
-// docs/runbook.md has it, and in a long one all go by themselves. A short run has only
+// docs/runbook.md has it, and in a long one all follow automatically. A short run has only
 // the newest release, so that CI does not get longer with each one.
 func TestReleased(t *testing.T) {
 	releases := released.All

@@ -105,11 +105,13 @@ func Rollout(s Status, revision uint64, upkeep cluster.Upkeep) Progress {
 	members, now := s.Members(), s.now()
 	p := Progress{State: Running, Servers: len(members)}
 	var active, queued, lost []string
+	trying := false // host settings ignore the maintenance window
 	for _, m := range members {
-		if why := rolledBack(m); why != "" && m.Spec.Revision >= revision {
+		if why := rolledBack(m); why != "" && cmp.Or(m.Upkeep.Revision, m.Spec.Revision) >= revision {
 			p.State, p.Reason = RolledBack, cmp.Or(p.Reason, m.Name+": "+why)
 			continue
 		}
+		trying = trying || m.Upkeep.Task == member.TaskHost
 		switch why, waits := remaining(m, revision); {
 		case why == "":
 			p.Done++
@@ -123,7 +125,7 @@ func Rollout(s Status, revision uint64, upkeep cluster.Upkeep) Progress {
 	}
 	p.Pending = slices.Concat(active, lost, queued)
 	switch {
-	case p.State == RolledBack || len(active) > 0 || s.IsPartial():
+	case p.State == RolledBack || len(active) > 0 || trying || s.IsPartial():
 	case len(queued) > 0:
 		if p.Reason = closed(upkeep, now); p.Reason != "" {
 			p.State = Deferred
@@ -156,9 +158,9 @@ func remaining(m member.Status, revision uint64) (why string, queued bool) {
 	switch {
 	case isSilent(m):
 		return notReady(m), false
-	case m.Spec.Revision < revision:
+	case m.Spec.Revision < revision && m.Upkeep.Revision < revision:
 		return join(fmt.Sprintf("on revision %d", m.Spec.Revision), m.Spec.Lag), false
-	case m.Agent.State != "":
+	case m.Agent.State != "" && u.Task != member.TaskHost:
 		return join("agent upgrade", cmp.Or(m.Agent.Detail, m.Agent.State)), m.Agent.State == member.AgentWaits
 	case u.Task.IsRollout() || u.State == member.UpkeepRolledBack:
 		return join(fmt.Sprintf("%s (%s)", u.Task, u.State), u.Detail), u.State == member.UpkeepWaiting

@@ -27,6 +27,13 @@ func task(kind member.Task, state string) func(*member.Status) {
 	return func(m *member.Status) { m.Upkeep.Task, m.Upkeep.State, m.Upkeep.Detail = kind, state, "reason" }
 }
 
+func onTrial(revision uint64, state string) func(*member.Status) {
+	return func(m *member.Status) {
+		task(member.TaskHost, state)(m)
+		m.Spec.Revision, m.Upkeep.Revision = 0, revision
+	}
+}
+
 func silentFor(d time.Duration) func(*member.Status) {
 	return func(m *member.Status) { *m = member.Status{Member: m.Member, SilentSince: noon.Add(-d)} }
 }
@@ -45,6 +52,9 @@ func TestRollout(t *testing.T) {
 		"unrelated task":   {task(member.TaskReboot, member.UpkeepWaiting), Complete, Complete},
 		"rolled back":      {task(member.TaskUpgrade, member.UpkeepRolledBack), RolledBack, RolledBack},
 		"earlier rollback": {func(m *member.Status) { task(member.TaskUpgrade, member.UpkeepRolledBack)(m); m.Spec.Revision = 1 }, Running, Running},
+		"trial queued":     {onTrial(2, member.UpkeepWaiting), Running, Running},
+		"trial failed":     {onTrial(2, member.UpkeepRolledBack), RolledBack, RolledBack},
+		"earlier trial":    {onTrial(1, member.UpkeepRolledBack), Running, Running},
 		"agent queued":     {func(m *member.Status) { m.Agent.State = member.AgentWaits }, Running, Deferred},
 		"agent failed":     {func(m *member.Status) { m.Agent.State = member.AgentReturned }, RolledBack, RolledBack},
 		"rebooting":        {silentFor(5 * time.Minute), Running, Running},

@@ -60,6 +60,14 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	if expected != nil && *expected != now.Revision {
 		return Revision{}, fmt.Errorf("%w: expected spec revision %d, but the cluster is on revision %d because another spec has been applied; run the command without --yes to review the changes", agent.ErrRefused, *expected, now.Revision)
 	}
+	servers := a.planner.servers(ctx)
+	listed := func() []member.Status { return servers }
+	restores, err := a.Fabric.Restore.State()
+	if err != nil {
+		return Revision{}, err
+	}
+	highest = highestInUse(highest, servers)
+	number := nextNumber(highest, restores.Life.Number, servers)
 	was, err := rollout.ParseSpec("the spec in the directory", now.Text)
 	if err != nil {
 		return Revision{}, err
@@ -87,7 +95,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		return Revision{}, err
 	}
 	is.Programs = ProgramsFor(was, is, running.Version, a.Cluster.LockedPrograms())
-	r := reviseConfiguration(now.Revision, highest+1, was, &is)
+	r := reviseConfiguration(now.Revision, number, was, &is)
 	r.Next = membership.ResizeOutcome(rows, is.Spec.Servers.ControlPlanes, a.Fence.Decree().Leader.CAHash)
 	if r.Refused == "" {
 		if r.Refused, err = a.checkPools(ctx, was.Spec.Network, is.Spec.Network); err != nil {
@@ -95,16 +103,16 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		}
 	}
 	if r.Refused == "" {
-		r.Refused = unobtainableAgent(was.Spec.Agent, is.Spec.Agent, func() []member.Status { return a.planner.servers(ctx) })
+		r.Refused = unobtainableAgent(was.Spec.Agent, is.Spec.Agent, listed)
 	}
 	if r.Refused == "" {
 		var next []string
-		r.Refused, next = joinpolicy.Change(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, func() []member.Status { return a.planner.servers(ctx) })
+		r.Refused, next = joinpolicy.Change(was.Spec.Servers.Enrol, is.Spec.Servers.Enrol, listed)
 		r.Next = append(r.Next, next...)
 	}
 	if r.Refused == "" {
 		var next []string
-		r.Refused, next = checkVia(was.Spec.Network, is.Spec.Network, func() []member.Status { return a.planner.servers(ctx) })
+		r.Refused, next = checkVia(was.Spec.Network, is.Spec.Network, listed)
 		r.Next = append(r.Next, next...)
 	}
 	if r.Refused == "" {
@@ -117,19 +125,29 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 			return r, err
 		}
 	}
+	if r.Refused == "" {
+		if err := a.planHostChange(ctx, &r, was, is, servers); err != nil {
+			return r, err
+		}
+	}
+	if r.Refused == "" { // last, because a control plane can begin its upgrade at any moment
+		if r.Refused, err = a.planner.tooLateToRevert(ctx, was, is); err != nil {
+			return r, err
+		}
+	}
 	if r.Refused != "" {
 		r.Is = r.Was
 	}
 	lost := highest > now.Revision // never reuse the number of a lost revision
 	if r.Is != r.Was || lost && r.Refused == "" {
-		r.Is = highest + 1
+		r.Is = number
 	}
 	if r.Is == r.Was {
 		return r, nil
 	}
 	r.Next = append(r.Next, runtimeSteps...)
-	r.Next = append(r.Next, firewallWarnings(was.Spec, is.Spec, func() []member.Status { return a.planner.servers(ctx) })...)
-	r.Next = append(r.Next, agentUpgradeSteps(was.Spec.Agent, is.Spec.Agent, func() []member.Status { return a.planner.servers(ctx) })...)
+	r.Next = append(r.Next, firewallWarnings(was.Spec, is.Spec, listed)...)
+	r.Next = append(r.Next, agentUpgradeSteps(was.Spec.Agent, is.Spec.Agent, listed)...)
 	r.Next = append(r.Next, drain.Warnings(ctx, a.planner.kubernetes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)
 	if err := a.revisions.Check(text); err != nil {
 		return r, fmt.Errorf("%w: this server cannot use the new spec: %w", agent.ErrRefused, err)

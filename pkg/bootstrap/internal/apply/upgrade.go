@@ -131,6 +131,29 @@ func laggingAPIServer(servers []member.Status, version string) string {
 	return ""
 }
 
+// tooLateToRevert refuses the previous minor version once a control plane has begun to upgrade. kubeadm-config
+// still has that version then, but an upgrade that has begun runs to its end.
+func (p upgradePlanner) tooLateToRevert(ctx context.Context, was, is cluster.Cluster) (string, error) {
+	order, ordered := plan.UpgradeOf(was)
+	from, _ := plan.ParseVersion(order.Version)
+	to, _ := plan.ParseVersion(is.Spec.Kubernetes.Version)
+	if !ordered || to.Minor >= from.Minor {
+		return "", nil
+	}
+	ledger, _, err := p.Directory.Authority.ConfigMap(ctx, turns.LedgerName)
+	if err != nil {
+		return "", fmt.Errorf("checking whether the upgrade has begun: %w: %w", err, agent.ErrNotReady)
+	}
+	for _, s := range p.servers(ctx) {
+		server := turns.Server{}.Seen(s, 0)
+		server.Hold = turns.ParseHold(ledger[s.Inst])
+		if runs, _ := plan.ParseVersion(s.Upkeep.APIServer); server.ControlPlane && (runs.Minor > to.Minor || server.IsUpgrading()) {
+			return fmt.Sprintf("%s has begun to upgrade to Kubernetes %s, and cannot return to an earlier minor version; keep %[2]s, and set spec.upkeep.paused to stop the other servers", s.Name, order.Version), nil
+		}
+	}
+	return "", nil
+}
+
 // manualEdits warns about manual changes that kubeadm will overwrite.
 func (p upgradePlanner) manualEdits(ctx context.Context, rows []member.Member) []string {
 	messages := []string{"kubeadm will overwrite the control plane manifests, each kubelet's config.yaml, CoreDNS and kube-proxy. Settings in kubeadm's ConfigMaps and in /etc/kubernetes/patches are preserved."}

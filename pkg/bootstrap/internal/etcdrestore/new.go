@@ -15,6 +15,7 @@ type Deps struct {
 	Encryption seam.Encryption
 	Revisions  seam.Revisions
 	Upgrades   seam.Upgrades
+	Publisher  seam.Publisher // may be nil
 	Kubernetes kubernetesAPI
 	// InstallVersion installs the Kubernetes version that a snapshot was taken with.
 	InstallVersion func(ctx context.Context, version string, controlPlane bool) error
@@ -42,7 +43,7 @@ func New(s *session.Session, d Deps) Components {
 	}
 	c.Controller = &Controller{
 		Session: s, restorer: d.Restorer, etcd: d.Etcd, journal: d.Journal, kubernetes: d.Kubernetes, encryption: d.Encryption,
-		upgrades: d.Upgrades, rebuilder: c.Rebuilder, ordered: make(chan struct{}, 1),
+		upgrades: d.Upgrades, publisher: d.Publisher, rebuilder: c.Rebuilder, ordered: make(chan struct{}, 1),
 	}
 	c.Repair = &EtcdRepair{Session: s, etcd: d.Etcd, restorer: d.Restorer, paused: func() bool { return c.Controller.inProgress() || c.Roster.failure.Load() != nil }}
 	return c

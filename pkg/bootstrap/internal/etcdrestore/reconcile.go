@@ -46,7 +46,10 @@ func (c *Controller) reconcile(ctx context.Context, life election.Life) error {
 	if order, ordered := plan.UpgradeOf(c.Cluster); ordered && order.Version == config.Version && upkeep.MustChange(version, c.Cluster, plan.UpgradeState{}) {
 		version = "" // an upgrade has reached kubeadm-config, and will reach this server
 	}
-	return c.reconfigure(ctx, reconciler, version, life)
+	if err := c.reconfigure(ctx, reconciler, version, life); err != nil || c.publisher == nil {
+		return err
+	}
+	return c.publisher.Republish(ctx, c.Self.Node)
 }
 
 // settledVersion returns the version of this server's API server, or "" while an upgrade may still

@@ -53,6 +53,7 @@ type Controller struct {
 	kubernetes kubernetesAPI
 	encryption seam.Encryption
 	upgrades   seam.Upgrades
+	publisher  seam.Publisher
 	rebuilder  *Rebuilder
 	ordered    chan struct{}
 

@@ -1,7 +1,6 @@
 package formation
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,18 +41,11 @@ func missingFirewall(s *session.Session) error {
 }
 
 // AwaitFirewall blocks until the planned firewall is installed, so that Kubernetes never starts with
-// unprotected ports. It calls meanwhile before each further check, and returns any error from it.
-func (n *NodeBuilder) AwaitFirewall(ctx context.Context, meanwhile func(context.Context, election.Decree) error) error {
+// unprotected ports.
+func (n *NodeBuilder) AwaitFirewall(ctx context.Context) error {
 	if missingFirewall(n.Session) == nil {
 		return nil
 	}
 	n.Board.Enter(member.Preparing)
-	var interrupted error
-	err := n.Board.WaitFor(ctx, "the firewall to be installed", func(ctx context.Context) error {
-		if interrupted = meanwhile(ctx, n.Fence.Decree()); interrupted != nil {
-			return nil
-		}
-		return missingFirewall(n.Session)
-	})
-	return cmp.Or(err, interrupted)
+	return n.Board.WaitFor(ctx, "the firewall to be installed", func(context.Context) error { return missingFirewall(n.Session) })
 }

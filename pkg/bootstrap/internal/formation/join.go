@@ -34,14 +34,14 @@ type NodeBuilder struct {
 }
 
 // Init creates the first control plane. It runs on the GO holder, after its GO is confirmed.
-func (n *NodeBuilder) Init(ctx context.Context, d election.Decree) error {
+func (n *NodeBuilder) Init(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	sealed := n.Fence.Decree().Phase == election.PhaseSealed
 	if !sealed {
 		n.Board.Enter(member.Initialising)
 	}
 	var err error
 	if n.kubernetes.Initialised() {
-		err = n.resume(ctx)
+		err = n.resume(ctx, work)
 	} else {
 		err = n.initialise(ctx)
 	}
@@ -133,19 +133,26 @@ func waitingFor(what string) string {
 	return fmt.Sprintf("%s (see journalctl -u %s)", what, strings.ReplaceAll(what, " ", "-"))
 }
 
-// resume restarts an existing node after a reboot. It needs no peers, metadata or Elastic IP.
-func (n *NodeBuilder) resume(ctx context.Context) error {
+// resume restarts an existing node after a reboot. It needs no peers, metadata or Elastic IP. It also
+// returns if the node does not start, because the agent's other work may be what repairs it.
+func (n *NodeBuilder) resume(ctx context.Context, work *errgroup.Group) error {
 	n.Board.Enter(member.Preparing)
-	if err := n.Preparation.Await(ctx); err != nil {
+	if err := n.Preparation.AwaitAttempt(ctx); err != nil {
 		return err
 	}
-	return n.Board.WaitFor(ctx, "containerd and kubelet", n.kubernetes.Resume)
+	if n.kubernetes.Resume(ctx) != nil {
+		work.Go(func() error {
+			_ = n.Board.Retry(ctx, n.kubernetes.Resume) // fails only when ctx is done
+			return nil
+		})
+	}
+	return ctx.Err()
 }
 
 // JoinControlPlane fetches the CAs, acquires the join turn and runs kubeadm join.
 func (n *NodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	if n.kubernetes.Joined() {
-		if err := n.resume(ctx); err != nil {
+		if err := n.resume(ctx, work); err != nil {
 			return err
 		}
 		n.SetFlags(func(f *seam.Flags) { f.ControlPlane = n.Directory.Available.Load() })
@@ -184,9 +191,9 @@ func (n *NodeBuilder) JoinControlPlane(ctx context.Context, work *errgroup.Group
 }
 
 // JoinWorker runs kubeadm join. Workers do not need the join turn.
-func (n *NodeBuilder) JoinWorker(ctx context.Context, d election.Decree) error {
+func (n *NodeBuilder) JoinWorker(ctx context.Context, work *errgroup.Group, d election.Decree) error {
 	if n.kubernetes.Joined() {
-		return n.resume(ctx)
+		return n.resume(ctx, work)
 	}
 	d, err := n.awaitSealed(ctx)
 	if err != nil {

@@ -133,7 +133,7 @@ func (u *AgentUpgrader) requestTurn(ctx context.Context, pinned string) (v agent
 	if r.Claimed {
 		r.ClaimedFor = u.Now().Sub(u.claimedAt)
 	}
-	return u.gate.Admit(ctx, r, func(context.Context) (string, int64) { return layout.State, agentSpace })
+	return u.gate.Admit(ctx, r, turns.Space{Path: layout.State, Bytes: agentSpace})
 }
 
 func (u *AgentUpgrader) setStatus(s member.AgentStatus) {

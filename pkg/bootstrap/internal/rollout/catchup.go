@@ -4,28 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
-	"github.com/mustermetal/muster/pkg/election"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
 
-// CatchUp updates a joining server to the cluster's spec and agent, because its user-data may be years
-// old. While the cluster is forming no spec is available, and CatchUp does not wait for one.
-func (f *SpecFollower) CatchUp(ctx context.Context, d election.Decree) error {
-	running, _ := f.revisions.Running()
-	if !f.upgrader.OnTrial() {
-		newest, err := f.fetchNewest(ctx, d, running)
-		if err == nil && newest.Revision > running.Revision {
-			// A revision that this agent cannot parse is reported once the server is a node.
-			if differs, err := f.revisions.Keep(newest); err == nil && differs {
-				return ErrRevised
-			}
-		}
+// catchUpTimeout lets a server join a cluster whose directory has no spec. The follower keeps asking.
+const catchUpTimeout = 30 * time.Second
+
+// CatchUp waits until a joining server has the cluster's spec and agent, because its user-data may be
+// years old. The follower restarts the agent if the spec differs.
+func (f *SpecFollower) CatchUp(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-f.informed:
+	case <-time.After(catchUpTimeout):
 	}
-	if running.Revision == 0 {
+	// An agent upgrade needs its systemd unit, which host preparation installs.
+	if err := f.Preparation.Await(ctx); err != nil {
+		return err
+	}
+	if running, _ := f.revisions.Running(); running.Revision == 0 {
 		return nil
 	}
 	return f.upgrader.awaitPinnedAgent(ctx)

@@ -27,118 +27,98 @@ const (
 // ErrRevised ends the agent's run. systemd restarts the agent, which then uses the stored revision.
 var ErrRevised = errors.New("a new spec revision affects this server; restarting the agent")
 
-// SpecState tracks the active and the newest revision of the cluster's spec.
-type SpecState struct {
-	mu       sync.Mutex
-	status   member.SpecStatus
-	newest   member.Spec // as last seen, including its text
-	conflict string      // see RevisionConflict
-}
-
-func (s *SpecState) setConflict(text string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.conflict = text
-}
-
-// Problem describes a conflict between this server's revision and the cluster's, or returns "".
-func (s *SpecState) Problem() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.conflict
-}
-
-// Read returns the spec status and the newest known revision.
-func (s *SpecState) Read() (member.SpecStatus, member.Spec) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.status, s.newest
-}
-
-// SetActive records the active revision and, if lag is not nil, why no newer one is active.
-func (s *SpecState) SetActive(revision uint64, lag error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.status.Revision, s.status.Newest, s.status.Lag = revision, max(s.status.Newest, revision), ""
-	if lag != nil {
-		s.status.Lag = lag.Error()
-	}
-}
-
-// Observe records the newest revision and returns it with its text, which the caller may omit if the
-// revision is unchanged.
-func (s *SpecState) Observe(spec member.Spec) member.Spec {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if spec.Text == "" && spec.Revision == s.newest.Revision {
-		spec.Text = s.newest.Text
-	}
-	s.newest = spec
-	s.status.Newest = max(s.status.Newest, spec.Revision)
-	return spec
-}
-
 // SpecFollower keeps this server on the newest revision of the cluster's spec.
 type SpecFollower struct {
 	*session.Session
 	revisions seam.Revisions
+	trials    seam.Trials // nil disables trials
 	state     *SpecState
 	upgrader  *AgentUpgrader
+
+	informed chan struct{} // closed when this run of the agent has compared its revision with the cluster's
+	behind   time.Time     // when the cluster was first seen with a lower revision
+	missing  time.Time     // since when the directory has had no spec
 }
 
-// Run polls for a revision newer than the active one and stores it. It returns ErrRevised if the
-// revision affects this server. Run starts once the server is a node, so that kubeadm runs with a
-// single revision from start to finish.
+// Run polls for a revision newer than the active one, from the moment at which this server has a role. It
+// depends on nothing that a revision can break, except the connection to a control plane. It returns
+// ErrRevised if the agent must restart.
 func (f *SpecFollower) Run(ctx context.Context, d election.Decree, role member.Role) error {
 	interval := PollInterval
 	if role == member.Worker {
 		interval = WorkerPollInterval
 	}
-	running, lag := f.revisions.Running()
-	var behind time.Time                                                 // when the cluster was first seen with a lower revision
-	for poll := true; poll; poll = session.Sleep(ctx, interval) == nil { // poll immediately: an operator may apply as soon as the node is Ready
-		newest, err := f.fetchNewest(ctx, d, running)
-		if err != nil {
-			f.Log.Debug("fetching the cluster's spec", "error", err)
-			f.state.SetActive(running.Revision, fmt.Errorf("cannot determine the latest revision: %w", err))
-			continue
-		}
-		newest = f.state.Observe(newest)
-		if newest.Revision >= running.Revision {
-			behind = time.Time{}
-		} else if behind.IsZero() {
-			behind = f.Now()
-		}
-		text := RevisionConflict(running, newest, !behind.IsZero() && f.Now().Sub(behind) > specPropagationDelay)
-		if text != f.state.Problem() && text != "" {
-			f.Log.Warn("spec", "problem", text)
-		}
-		f.state.setConflict(text)
-		if newest.Revision <= running.Revision {
-			f.state.SetActive(running.Revision, lag)
-			continue
-		}
-		if f.upgrader.OnTrial() { // the trial counts restarts, and too many cause a rollback
-			f.state.SetActive(running.Revision, fmt.Errorf("spec revision %d is deferred until the new agent's trial period ends (a few minutes at most)", newest.Revision))
-			continue
-		}
-		differs, err := f.revisions.Keep(newest)
-		if err != nil {
-			err = fmt.Errorf("cannot use spec revision %d on this server: %w", newest.Revision, err)
-			if status, _ := f.state.Read(); status.Lag != err.Error() {
-				f.Log.Warn("spec", "error", err)
+	inform := sync.OnceFunc(func() { close(f.informed) })
+	for pause := session.MinRetryDelay; ; pause = min(2*pause, interval) { // quickly at first: a join or an operator may be waiting
+		running, lag := f.revisions.Running()
+		tries := f.trials != nil && f.HasNode()
+		f.state.locked(func() { f.state.status.Tries = tries })
+		if newest, err := f.fetchNewest(ctx, d, running, tries); err != nil {
+			if f.Log.Debug("fetching the cluster's spec", "error", err); f.HasNode() {
+				f.state.SetActive(running.Revision, fmt.Errorf("cannot determine the latest revision: %w", err))
 			}
-			f.state.SetActive(running.Revision, err)
-			continue
+		} else {
+			newest, pause = f.state.Observe(newest), interval
+			if f.checkConflict(running, newest); newest.Revision > running.Revision {
+				lag = f.adopt(newest, tries)
+			}
+			if errors.Is(lag, ErrRevised) {
+				return lag
+			}
+			f.state.SetActive(running.Revision, lag)
+			inform()
 		}
-		f.Log.Info("new spec revision", "revision", newest.Revision, "previous", running.Revision, "changes", differs)
-		if differs {
-			return ErrRevised
+		if session.Sleep(ctx, pause) != nil {
+			return nil
 		}
-		running, lag = newest, nil
-		f.state.SetActive(running.Revision, nil)
 	}
+}
+
+// adopt stores a newer revision, or leaves it to its trial. The error is ErrRevised, or the reason why
+// this server cannot use the revision.
+func (f *SpecFollower) adopt(newest member.Spec, tries bool) error {
+	switch pending, trying := f.state.Pending(); {
+	case newest.Revision <= pending.Revision:
+		return nil
+	case trying: // the restart ends the trial of the replaced revision
+		return ErrRevised
+	case f.upgrader.OnTrial(): // that trial counts restarts, and too many cause a rollback
+		return fmt.Errorf("spec revision %d is deferred until the new agent's trial period ends (a few minutes at most)", newest.Revision)
+	}
+	if tries {
+		if next, err := f.trials.Merge(newest.Text); err == nil && ChangesHost(f.Cluster.Spec, next.Spec, f.Self.Device, f.IsControlPlane()) {
+			f.Log.Info("new spec revision changes host settings; waiting for a turn", "revision", newest.Revision)
+			f.state.setPending(newest)
+			return nil
+		}
+	}
+	differs, err := f.revisions.Keep(newest)
+	if err != nil {
+		f.state.setPending(member.Spec{}) // it has been replaced
+		err = fmt.Errorf("cannot use spec revision %d on this server: %w", newest.Revision, err)
+		if status, _ := f.state.Read(); status.Lag != err.Error() {
+			f.Log.Warn("spec", "error", err)
+		}
+		return err
+	}
+	if f.Log.Info("new spec revision", "revision", newest.Revision, "changes", differs); differs {
+		return ErrRevised
+	}
+	f.state.SetActive(newest.Revision, nil)
 	return nil
+}
+
+func (f *SpecFollower) checkConflict(running, newest member.Spec) {
+	if newest.Revision >= running.Revision {
+		f.behind = time.Time{}
+	} else if f.behind.IsZero() {
+		f.behind = f.Now()
+	}
+	text := RevisionConflict(running, newest, !f.behind.IsZero() && f.Now().Sub(f.behind) > specPropagationDelay)
+	if text != f.state.Problem() && text != "" {
+		f.Log.Warn("spec", "problem", text)
+	}
+	f.state.locked(func() { f.state.conflict = text })
 }
 
 // RevisionConflict describes a conflict between a server's active revision and the cluster's newest,
@@ -159,9 +139,10 @@ func RevisionConflict(running, newest member.Spec, behind bool) string {
 	return ""
 }
 
-// fetchNewest reads the newest revision from the local directory, or else from a control plane.
-func (f *SpecFollower) fetchNewest(ctx context.Context, d election.Decree, running member.Spec) (member.Spec, error) {
-	if f.Directory.Available.Load() {
+// fetchNewest reads the newest revision from the local directory, or else from a control plane. A server
+// that has yet to join always asks, so that it gets a revision that has passed its trial.
+func (f *SpecFollower) fetchNewest(ctx context.Context, d election.Decree, running member.Spec, tries bool) (member.Spec, error) {
+	if f.Directory.Available.Load() && (d.Mine || f.HasNode()) {
 		return f.readDirectory(ctx, running)
 	}
 	known := running
@@ -170,25 +151,29 @@ func (f *SpecFollower) fetchNewest(ctx context.Context, d election.Decree, runni
 	}
 	var newest member.Spec
 	err := f.Registration.CallAsMember(ctx, d, func(ctx context.Context, p agent.Peer) (err error) {
-		newest, err = f.Fabric.Calls.Spec(ctx, p, agent.SpecRequest{Known: known.Revision, Sum: known.Sum(), Narrow: true})
+		newest, err = f.Fabric.Calls.Spec(ctx, p, agent.SpecRequest{Known: known.Revision, Sum: known.Sum(), Narrow: true, Tries: tries})
 		return err
 	})
 	return newest, err
 }
 
 // readDirectory reads the newest revision from the directory. If this server's revision is higher, the
-// directory was lost and rebuilt, and the revision is written back. Only a founding server writes the
-// initial spec.
+// directory was lost and rebuilt, and the revision is written back. The user-data of a founding server
+// is preferred as the initial spec, but all founding servers may have been replaced.
 func (f *SpecFollower) readDirectory(ctx context.Context, running member.Spec) (member.Spec, error) {
 	found, err := f.Directory.DB.Spec(ctx, -1) // including the text: a rebuilt directory may have reused the number
 	if err != nil {
 		return member.Spec{}, err
 	}
 	if found != nil && found.Revision >= running.Revision {
+		f.missing = time.Time{}
 		return *found, nil
 	}
 	if running.Revision == 0 {
-		if f.Joining() {
+		if f.missing.IsZero() {
+			f.missing = f.Now()
+		}
+		if f.Joining() && f.Now().Sub(f.missing) < specPropagationDelay {
 			return member.Spec{}, errors.New("the directory has no spec yet; waiting for a founding control plane to write it")
 		}
 		if running, err = initialSpec(f.Cluster); err != nil {

@@ -1,10 +1,10 @@
 package rollout
 
-import "fmt"
+import (
+	"fmt"
 
-// kubeletSkew is how many minor versions a kubelet may be behind the API server
-// (Kubernetes documentation, "Version Skew Policy").
-const kubeletSkew = 3
+	"github.com/mustermetal/muster/pkg/plan"
+)
 
 // joinVersionProblem explains why a server with Kubernetes version own cannot join the cluster, or
 // returns "". A control plane needs the same minor version, because the other members keep rejecting
@@ -27,8 +27,8 @@ func joinVersionProblem(cluster, own string, controlPlane bool) string {
 		return fmt.Sprintf("this server has Kubernetes %[1]s, but the cluster runs %[2]s, and a control plane must have the same minor version: "+remedy, own, cluster)
 	case behind < 0:
 		return fmt.Sprintf("this server has Kubernetes %[1]s, but the cluster runs %[2]s, and a kubelet must not be newer than the API server: upgrade the cluster first, or "+remedy, own, cluster)
-	case behind > kubeletSkew:
-		return fmt.Sprintf("this server has Kubernetes %[1]s, but the cluster runs %[2]s, and a kubelet can be at most %[3]d minor versions behind: "+remedy, own, cluster, kubeletSkew)
+	case behind > plan.KubeletSkew:
+		return fmt.Sprintf("this server has Kubernetes %[1]s, but the cluster runs %[2]s, and a kubelet can be at most %[3]d minor versions behind: "+remedy, own, cluster, plan.KubeletSkew)
 	}
 	return ""
 }

@@ -61,30 +61,34 @@ func sameSpec(a, b member.Spec) bool {
 // servers may poll it every few seconds.
 type SpecServer struct {
 	*session.Session
-	state   *SpecState
-	program seam.Program // nil if agent upgrades are disabled
+	state     *SpecState
+	revisions seam.Revisions
+	program   seam.Program // nil if agent upgrades are disabled
 
 	mu          sync.Mutex
-	full        member.Spec // for control planes
-	redacted    member.Spec // for workers
-	sums        []string    // sha256 of full and of redacted
-	agents      []string    // sha256 of the pinned agents
+	served      []servedSpec // the newest and the running revision at most
 	roles       map[string]member.Role
 	rolesReadAt time.Time
 }
 
-// cache makes newest the revision that is served.
-func (s *SpecServer) cache(newest member.Spec) error {
-	if s.full == newest {
-		return nil
+type servedSpec struct {
+	full     member.Spec // for control planes
+	redacted member.Spec // for workers
+	sums     []string    // sha256 of full and of redacted
+	agents   []string    // sha256 of the pinned agents
+}
+
+func (s *SpecServer) cached(spec member.Spec) (servedSpec, error) {
+	if i := slices.IndexFunc(s.served, func(c servedSpec) bool { return c.full == spec }); i >= 0 {
+		return s.served[i], nil
 	}
-	redacted, pinned, err := RedactForWorker(newest)
+	redacted, pinned, err := RedactForWorker(spec)
 	if err != nil {
-		return fmt.Errorf("spec revision %d: %w", newest.Revision, err)
+		return servedSpec{}, fmt.Errorf("spec revision %d: %w", spec.Revision, err)
 	}
-	s.full, s.redacted, s.sums = newest, redacted, []string{newest.Sum(), redacted.Sum()}
-	s.agents = slices.Collect(maps.Values(pinned.SHA256))
-	return nil
+	entry := servedSpec{spec, redacted, []string{spec.Sum(), redacted.Sum()}, slices.Collect(maps.Values(pinned.SHA256))}
+	s.served = append(s.served[max(len(s.served)-1, 0):], entry)
+	return entry, nil
 }
 
 // roleOf returns the caller's role in the directory. Every few seconds one caller refreshes the roles,
@@ -122,6 +126,7 @@ func (s *SpecServer) roleOf(ctx context.Context, from agent.Caller) (member.Role
 }
 
 // Spec returns the newest revision that this control plane has seen. Workers receive it redacted.
+// A caller that cannot try a revision gets it only when this control plane runs it.
 func (s *SpecServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRequest) (member.Spec, error) {
 	if _, err := s.Directory.Open(); err != nil {
 		return member.Spec{}, err
@@ -134,16 +139,25 @@ func (s *SpecServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRe
 	if err != nil {
 		return member.Spec{}, err
 	}
+	if running, _ := s.revisions.Running(); !r.Tries && running.Revision < newest.Revision && r.Known < newest.Revision {
+		if r.Known > running.Revision {
+			return member.Spec{}, fmt.Errorf("this control plane does not run spec revision %d yet: %w", r.Known, agent.ErrNotReady)
+		}
+		if newest = running; running.Revision == 0 { // the user-data
+			return running, nil
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.cache(newest); err != nil {
+	served, err := s.cached(newest)
+	if err != nil {
 		return member.Spec{}, err
 	}
-	known := r.Sum == "" || r.Sum == s.sums[0]
+	known := r.Sum == "" || r.Sum == served.sums[0]
 	if role != member.ControlPlane {
-		known = known || r.Sum == s.sums[1]
-		if s.shouldRedact(r) {
-			newest = s.redacted
+		known = known || r.Sum == served.sums[1]
+		if s.shouldRedact(r, served.agents) {
+			newest = served.redacted
 		}
 	}
 	if newest.Revision == r.Known && known {
@@ -156,12 +170,12 @@ func (s *SpecServer) Spec(ctx context.Context, from agent.Caller, r agent.SpecRe
 // receives the full one: the target may be an earlier release, in which a worker with a redacted spec
 // would report a revision conflict. If no agent is pinned, the caller states whether it supports
 // redaction.
-func (s *SpecServer) shouldRedact(r agent.SpecRequest) bool {
-	if len(s.agents) == 0 || s.program == nil {
+func (s *SpecServer) shouldRedact(r agent.SpecRequest, pinned []string) bool {
+	if len(pinned) == 0 || s.program == nil {
 		return r.Narrow
 	}
 	running, err := s.program.Running()
-	return err == nil && slices.Contains(s.agents, running)
+	return err == nil && slices.Contains(pinned, running)
 }
 
 // FetchFullSpec replaces the redacted spec of a worker that became a control plane with the full one,

@@ -28,3 +28,9 @@ type Reconfigurer interface {
 	CheckUpgrade(ctx context.Context, n plan.Node, version string) error
 	LeaveUpgrade(ctx context.Context) error
 }
+
+// Publisher repairs kubeadm's ConfigMaps after a restore.
+type Publisher interface {
+	// Republish gives them the configuration that this control plane runs, if they have an older one.
+	Republish(ctx context.Context, n plan.Node) error
+}

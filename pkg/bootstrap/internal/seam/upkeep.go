@@ -26,6 +26,7 @@ type Upkeep struct {
 
 	Runtime, PodNetwork RuntimeUpgrader // nil disables their upgrades
 	Reconfigurer        Reconfigurer    // nil disables reconfiguration
+	Publisher           Publisher       // nil if Reconfigurer is
 }
 
 // DiskSpace checks the free space on this server's file systems.
@@ -43,6 +44,8 @@ type Turn struct {
 	Verify bool `json:"verify,omitempty"`
 	// Exempt lists the kinds of path that failed before the task, separated by commas.
 	Exempt string `json:"exempt,omitempty"`
+	// Orders identifies the versions and the configuration that the spec ordered when the turn began.
+	Orders string `json:"orders,omitempty"`
 	// VerifyAgent, the sha256 of the new agent, and ExemptAgent are the same for an agent upgrade, which
 	// has no Task.
 	VerifyAgent string `json:"verifyAgent,omitempty"`

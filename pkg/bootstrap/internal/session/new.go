@@ -33,7 +33,7 @@ func New(d Deps) *Session {
 	s.Directory = &LocalDirectory{Session: s, DB: d.Directory, Authority: d.Authority, Changed: make(chan struct{}, 1)}
 	s.Registration = &Registration{Session: s, journal: d.Journal, Enroller: &Enroller{Session: s, tpm: d.TPM}}
 	s.Clocks = &Clocks{Session: s, local: d.Clock}
-	s.Preparation = &HostPreparation{Session: s, host: d.Host, Done: make(chan struct{})}
+	s.Preparation = &HostPreparation{Session: s, host: d.Host, Done: make(chan struct{}), attempted: make(chan struct{}), busy: make(chan struct{}, 1)}
 	s.ControlPlaneLock = &ControlPlaneLock{Session: s}
 	return s
 }

@@ -59,6 +59,9 @@ func (r *Reporter) Status(ctx context.Context) member.Status {
 	if origin := r.origin.Load(); origin != nil && status.Phase != member.Ready {
 		texts = append(texts, *origin)
 	}
+	if err := r.Preparation.LastError.Load(); err != nil {
+		texts = append(texts, (*err).Error())
+	}
 	if r.Connected.Load() {
 		status.NodeCA, status.Door = r.kubernetes.NodeCA(), r.joinPolicy()
 		texts = append(texts, r.Fence.Problems()...)
@@ -235,7 +238,7 @@ func explainLag(servers []member.Status) {
 		s.Newest = newest
 		switch {
 		case s.Lag != "":
-		case servers[i].Phase == member.Ready:
+		case servers[i].Phase == member.Ready || servers[i].NodeCA != "":
 			s.Lag = fmt.Sprintf("the agent will save the revision and restart at its next poll (every %s)", rollout.WorkerPollInterval)
 		default:
 			s.Lag = "the revision will be applied once the server has joined the cluster"

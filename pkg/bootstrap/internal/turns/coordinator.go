@@ -62,7 +62,7 @@ func (c *coordinator) interval() time.Duration {
 
 // answer decides a member's request, and records a granted claim in the ledger.
 func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnRequest) (v agent.TurnReply, err error) {
-	if !r.Task.IsRollout() && !slices.Contains([]member.Task{member.TaskRenewCA, member.TaskReboot, member.TaskAgent, member.TaskDefrag}, r.Task) {
+	if !r.Task.Traits().Turn {
 		return v, fmt.Errorf("%w: unknown task %q", agent.ErrRefused, session.Sanitise(string(r.Task), 40))
 	}
 	r.Target = session.Sanitise(r.Target, 64)
@@ -89,30 +89,18 @@ func (c *coordinator) answer(ctx context.Context, inst string, r agent.TurnReque
 		return agent.TurnReply{Why: "checking that no other server has claimed the upkeep turn"}, nil
 	}
 	self := &c.servers[at]
-	if v = c.decide(*self, r); !v.Granted || !r.Claimed || c.store == nil || self.Hold.Task == r.Task {
+	v = Decide(Request{
+		Self: *self, Task: r.Task, Ordered: r.Target, Revision: r.Revision, Claimed: r.Claimed,
+		MaxUnavailable: c.session.Cluster.Spec.Upkeep.WorkersAtOnce(c.workers), NoLedger: c.store == nil,
+	}, c.servers)
+	if !v.Granted || !r.Claimed || c.store == nil || self.Hold.Task == r.Task && self.Hold.Revision == r.Revision {
 		return v, nil
 	}
-	written, err := c.write(ctx, map[string]*Hold{inst: {Node: self.Name, Task: r.Task, Since: c.session.Now().UTC()}})
+	written, err := c.write(ctx, map[string]*Hold{inst: {Node: self.Name, Task: r.Task, Revision: r.Revision, Since: c.session.Now().UTC()}})
 	if err == nil && !written {
 		return agent.TurnReply{Why: "another control plane has just granted an upkeep turn; retrying"}, c.read(ctx)
 	}
 	return v, err
-}
-
-func (c *coordinator) decide(self Server, r agent.TurnRequest) (v agent.TurnReply) {
-	if r.Task == member.TaskAgent {
-		v = agentQueue(self, r.Target, c.servers)
-	}
-	if r.Task != member.TaskAgent || v.Granted {
-		v = Decide(Request{
-			Self: self, Task: r.Task, Ordered: r.Target, Claimed: r.Claimed,
-			MaxUnavailable: c.session.Cluster.Spec.Upkeep.WorkersAtOnce(c.workers), NoLedger: c.store == nil,
-		}, c.servers)
-	}
-	if v.Halted { // nothing changes until an operator acts
-		v.Ahead = len(c.servers)
-	}
-	return v
 }
 
 // survey queries all members, and removes finished turns from the ledger. It reads the ledger first, so
@@ -201,15 +189,19 @@ func (c *coordinator) write(ctx context.Context, changes map[string]*Hold) (writ
 	return true, nil
 }
 
-// attach sets each server's ledger entry. An entry that cannot be parsed still counts as a turn.
+// attach sets each server's ledger entry.
 func (c *coordinator) attach() {
 	for i := range c.servers {
-		s := &c.servers[i]
-		s.Hold = Hold{}
-		if text, listed := c.ledger[s.Inst]; listed && (json.Unmarshal([]byte(text), &s.Hold) != nil || s.Hold.Task == "") {
-			s.Hold.Task = "upkeep"
-		}
+		c.servers[i].Hold = ParseHold(c.ledger[c.servers[i].Inst])
 	}
+}
+
+// ParseHold parses an entry of the ledger. An entry that is invalid still counts as a turn.
+func ParseHold(text string) (hold Hold) {
+	if text != "" && (json.Unmarshal([]byte(text), &hold) != nil || hold.Task == "") {
+		hold.Task = "upkeep"
+	}
+	return hold
 }
 
 // tidy removes the last turns of a rollout from the ledger once requests have stopped. Otherwise a server

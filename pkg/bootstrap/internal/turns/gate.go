@@ -9,6 +9,7 @@ import (
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/member"
 )
 
 // Gate admits disruptive steps: Kubernetes and agent upgrades, reboots, CA renewals and defragmentation.
@@ -18,27 +19,30 @@ type Gate struct {
 	etcd    etcdLister
 	disk    seam.DiskSpace
 	// fallback decides locally while the control planes run 6396cf5 or earlier, which do not coordinate
-	// turns.
+	// turns. It also decides on host settings while the ledger is unavailable, which they may repair.
 	fallback *coordinator
 	// Probes decides when the turn may end.
 	Probes *ProbeGate
 }
 
-// SpaceFunc returns where a step writes, and how much.
-type SpaceFunc func(context.Context) (path string, bytes int64)
+// Space is where a step writes, and how much. The zero value passes on a full disk.
+type Space struct {
+	Path  string
+	Bytes int64
+}
 
 // Admit decides whether this server may proceed. unsafe is true if the obstacle is on this server.
-func (g *Gate) Admit(ctx context.Context, r agent.TurnRequest, space SpaceFunc) (v agent.TurnReply, unsafe bool) {
+func (g *Gate) Admit(ctx context.Context, r agent.TurnRequest, space Space) (v agent.TurnReply, unsafe bool) {
 	spec := g.session.Cluster.Spec
 	if why := Closed(spec.Upkeep, g.session.Now()); why != "" {
 		return agent.TurnReply{Why: why, Yield: true}, false
 	}
 	facts := Safety{Spec: spec, Self: g.session.Self.Node.Private}
-	if g.disk != nil {
-		facts.Disk = g.disk.CheckSpace(space(ctx))
+	if g.disk != nil && space.Path != "" {
+		facts.Disk = g.disk.CheckSpace(space.Path, space.Bytes)
 	}
 	if facts.Disk == nil {
-		if v = g.requestTurn(ctx, r); !v.Granted {
+		if v = g.RequestTurn(ctx, r); !v.Granted {
 			return v, false
 		}
 	}
@@ -55,11 +59,11 @@ func (g *Gate) Admit(ctx context.Context, r agent.TurnRequest, space SpaceFunc) 
 	return v, false
 }
 
-// requestTurn requests the turn from a control plane.
-func (g *Gate) requestTurn(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
+// RequestTurn requests the turn from a control plane, without the safety check.
+func (g *Gate) RequestTurn(ctx context.Context, r agent.TurnRequest) agent.TurnReply {
 	reply, err := g.service.Request(ctx, agent.UpkeepRequest{Step: agent.UpkeepTurn, Turn: r})
 	v := reply.Turn
-	if errors.Is(err, agent.ErrRefused) || errors.Is(err, agent.ErrNoSuchCall) {
+	if errors.Is(err, agent.ErrRefused) || errors.Is(err, agent.ErrNoSuchCall) || err != nil && r.Task == member.TaskHost {
 		v, err = g.fallback.answer(ctx, g.session.Self.Inst, r)
 	}
 	if err != nil {

@@ -16,6 +16,7 @@ type Deps struct {
 	Etcd          etcdLister
 	Manifests     manifestEdits
 	Configuration previewer // nil reports no drift
+	CheckHost     HostCheckFunc
 	Ledger        ledgerStore
 	Disk          seam.DiskSpace // nil disables disk space checks
 	Verify        VerifyFunc     // nil disables the wait for probes after a task
@@ -49,7 +50,7 @@ type Components struct {
 
 // New wires both sides.
 func New(s *session.Session, d Deps) Components {
-	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, configuration: d.Configuration, coordinator: newCoordinator(s, d.Ledger)}
+	server := &Service{Session: s, kubernetes: d.Kubernetes, manifests: d.Manifests, configuration: d.Configuration, checkHost: d.CheckHost, coordinator: newCoordinator(s, d.Ledger)}
 	return Components{Service: server, Gate: &Gate{
 		session: s, service: server, etcd: d.Etcd, disk: d.Disk, fallback: newCoordinator(s, nil), Probes: &ProbeGate{session: s, Probe: d.Verify},
 	}}

@@ -24,9 +24,9 @@ const (
 	baselineTimeout = time.Minute
 )
 
-// gated are the kinds of path that the gate probes. DNS is last, so that it is the reported failure only
+// GatedPaths are the kinds of path that the gate probes. DNS is last, so that it is the reported failure only
 // if the others work.
-var gated = []member.Path{member.PathPod, member.PathClusterIP, member.PathKubelet, member.PathDNS}
+var GatedPaths = []member.Path{member.PathPod, member.PathClusterIP, member.PathKubelet, member.PathDNS}
 
 // VerifyFunc probes one kind of path from and to this server, and returns nil if it works or there is
 // nothing to probe.
@@ -46,18 +46,18 @@ func (g *ProbeGate) Baseline(ctx context.Context) (exempt string, err error) {
 		return "", nil
 	}
 	var work sync.WaitGroup
-	failures := make([]error, len(gated))
-	for i, path := range gated {
+	failures := make([]error, len(GatedPaths))
+	for i, path := range GatedPaths {
 		work.Go(func() { failures[i] = g.awaitPass(ctx, path) })
 	}
 	if work.Wait(); ctx.Err() != nil {
 		return "", ctx.Err()
 	}
 	var failing []string
-	for i, path := range gated {
+	for i, path := range GatedPaths {
 		failure := failures[i]
 		if path == member.PathDNS { // a drain can move CoreDNS behind the pod path that fails
-			failure = cmp.Or(failure, failures[slices.Index(gated, member.PathPod)])
+			failure = cmp.Or(failure, failures[slices.Index(GatedPaths, member.PathPod)])
 		}
 		if failure != nil {
 			g.session.Log.Warn("probes are already failing, so this upkeep turn will not wait for them", "path", path, "error", failure)
@@ -80,7 +80,7 @@ func (g *ProbeGate) awaitPass(ctx context.Context, path member.Path) error {
 // Verify returns nil if all paths that are not exempt work, and otherwise explains the wait that began
 // at since.
 func (g *ProbeGate) Verify(ctx context.Context, since time.Time, exempt string) error {
-	for _, path := range gated {
+	for _, path := range GatedPaths {
 		if g.Probe == nil || slices.Contains(strings.Split(exempt, ","), string(path)) {
 			continue
 		}

@@ -3,7 +3,6 @@ package turns
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/mustermetal/muster/pkg/agent"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
@@ -18,14 +17,14 @@ type Service struct {
 	kubernetes    upkeepAPI
 	manifests     manifestEdits
 	configuration previewer
+	checkHost     HostCheckFunc
 	coordinator   *coordinator
 }
 
 // Upkeep runs one step, which can affect only the caller's own node.
 func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepRequest) (reply agent.UpkeepReply, err error) {
-	if r.Step == agent.UpkeepDrift {
-		reply.Drift, err = s.drift(ctx, from, r.Drift)
-		return reply, err
+	if r.Step == agent.UpkeepDrift || r.Step == agent.UpkeepCheckHost {
+		return s.dryRun(ctx, from, r)
 	}
 	if _, err := s.Directory.Open(); err != nil {
 		return reply, err
@@ -51,7 +50,7 @@ func (s *Service) Upkeep(ctx context.Context, from agent.Caller, r agent.UpkeepR
 		}
 	case r.Step == agent.UpkeepUncordon:
 		err = s.kubernetes.CordonForUpkeep(ctx, row.Name, false)
-	case r.Step == agent.UpkeepReport && slices.Contains([]member.Task{member.TaskUpgrade, member.TaskConfigure, member.TaskRuntime, member.TaskRenewCA, member.TaskReboot, member.TaskSnapshot, member.TaskScaleDown, member.TaskDefrag}, r.Task):
+	case r.Step == agent.UpkeepReport && r.Task.Traits().Reported:
 		const longest = 250 // bytes, so that a thousand servers fit into one ConfigMap
 		err = s.kubernetes.Report(ctx, row.Name, r.Task, session.Sanitise(r.Text, longest), r.Failed)
 	case r.Step == agent.UpkeepProblem:

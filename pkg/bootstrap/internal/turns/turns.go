@@ -16,6 +16,9 @@ const (
 	// YieldAfter is how long a failure must last before a claimed turn is released, so that one slow
 	// response does not undo a drain.
 	YieldAfter = time.Minute
+	// BrokenAfter is how long a server must be not ready before a rollout stops waiting for it to recover,
+	// because the rollout may be the repair.
+	BrokenAfter = 2 * time.Minute
 )
 
 // Server is a member as observed by the surveys. A server that did not respond to the last survey keeps
@@ -25,7 +28,7 @@ type Server struct {
 	ControlPlane bool
 	Unreachable  bool // in the last survey
 	Ready        bool
-	Revision     uint64 // of the spec
+	Spec         member.SpecStatus
 	Upkeep       member.UpkeepStatus
 	Agent        member.AgentStatus
 	Hold         Hold          // zero unless the ledger lists it
@@ -38,7 +41,7 @@ func (s Server) Seen(st member.Status, elapsed time.Duration) Server {
 	was := s
 	s.Inst, s.Name, s.ControlPlane = st.Inst, st.Name, st.Role == member.ControlPlane
 	if s.Unreachable = st.Time.IsZero(); !s.Unreachable {
-		s.Ready, s.Upkeep, s.Agent, s.Revision = st.Phase == member.Ready, st.Upkeep, st.Agent, st.Spec.Revision
+		s.Ready, s.Upkeep, s.Agent, s.Spec = st.Phase == member.Ready, st.Upkeep, st.Agent, st.Spec
 	}
 	if s.For += elapsed; was.Inst == "" || s.condition() != was.condition() {
 		s.For = 0
@@ -51,11 +54,15 @@ func (s *Server) condition() any {
 	type condition struct {
 		unreachable, ready, fetching, agentWaits bool
 		kubelet, ordered                         string
+		trial                                    uint64
+		agentTurn                                bool
 	}
-	return condition{s.Unreachable, s.Ready, s.Upkeep.State == member.UpkeepFetching, s.agentWaits(), s.Upkeep.Kubelet, s.Upkeep.Ordered}
+	return condition{s.Unreachable, s.Ready, s.Upkeep.State == member.UpkeepFetching, s.agentWaits(), s.Upkeep.Kubelet, s.Upkeep.Ordered, s.Upkeep.Revision, s.Agent.State == member.AgentTrial}
 }
 
 func (s *Server) agentWaits() bool { return s.Agent.State == member.AgentWaits && !s.Agent.Deferred }
+
+func (s *Server) hostWaits() bool { return s.Upkeep.Task == member.TaskHost && !s.Upkeep.Deferred }
 
 // Hold is an entry in the ledger, which preserves a turn if its holder becomes unreachable.
 type Hold struct {
@@ -63,6 +70,7 @@ type Hold struct {
 	Task       member.Task `json:"task"`
 	Since      time.Time   `json:"since"`
 	RolledBack bool        `json:"rolledBack,omitempty"`
+	Revision   uint64      `json:"revision,omitempty"` // of a host configuration
 }
 
 // Order puts control planes first, because no kubelet may be newer than an API server.
@@ -95,16 +103,21 @@ func (s *Server) turn() member.Task {
 	return cmp.Or(s.Claim(), s.Hold.Task)
 }
 
+// IsUpgrading reports whether the server may be in the middle of a Kubernetes upgrade.
+func (s *Server) IsUpgrading() bool { return s.turn() == member.TaskUpgrade }
+
 func (s *Server) rolledBack() bool {
 	return s.Upkeep.State == member.UpkeepRolledBack || s.Hold.RolledBack && (s.Unreachable || s.Claim() == "")
 }
 
-func (s *Server) rolledBackChange() string {
-	if cmp.Or(s.Upkeep.Task, s.Hold.Task) == member.TaskConfigure {
-		return "a configuration change"
-	}
-	return "an upgrade"
+// halted is the reply while a server's rollback stops upkeep.
+func halted(p *Server) agent.TurnReply {
+	change := cmp.Or(p.Upkeep.Task.Traits().Rollout, p.Hold.Task.Traits().Rollout, "an upgrade")
+	return agent.TurnReply{Why: p.Name + " rolled back " + change + ", so upkeep is halted on all other servers (see bootstrap status)", Yield: true, Halted: true}
 }
+
+// broken reports whether a server responds, but has not been ready for a while.
+func (s *Server) broken() bool { return !s.Unreachable && !s.Ready && s.For >= BrokenAfter }
 
 // Released reports whether the server has confirmed that it no longer holds the turn in the ledger. An
 // agent that has just started reports no versions, and has not read its turn from disk yet.
@@ -115,10 +128,11 @@ func (s *Server) Released() bool {
 
 // Request is a server's request for a turn.
 type Request struct {
-	Self    Server
-	Task    member.Task
-	Ordered string // the target version of an upgrade
-	Claimed bool
+	Self     Server
+	Task     member.Task
+	Ordered  string // the target version of an upgrade, or the sha256 of an agent
+	Revision uint64 // the target of a host configuration
+	Claimed  bool
 	// MaxUnavailable is how many workers may be upgraded or rebooted at once.
 	MaxUnavailable int
 	// NoLedger is true if claims are known only from the servers' statuses.
@@ -128,17 +142,45 @@ type Request struct {
 // Tolerated returns how many workers may be unavailable, outside their turns, before upkeep stops.
 func Tolerated(workers int) int { return max(workers/10, min(3, workers/4)) }
 
-// Decide answers a request. servers lists all members, sorted by Order, and may include the requester.
+// Decide answers a request for any task, from the spec revision and from what each server runs. servers
+// lists all members, sorted by Order, and may include the requester.
 //
 // A server claims a turn in its status, and begins only if a survey of all members that started after the
 // claim shows no conflict. If two servers claim at the same time, at least one therefore sees the other.
 // Agents of 6396cf5 follow the same rule, so they can take turns alongside later ones.
-func Decide(r Request, servers []Server) agent.TurnReply {
+func Decide(r Request, servers []Server) (v agent.TurnReply) {
+	switch r.Task {
+	case member.TaskHost:
+		v = r.hostTurn(servers)
+	case member.TaskAgent:
+		if v = agentQueue(r.Self, r.Ordered, servers); v.Granted {
+			v = r.disruptiveTurn(servers)
+		}
+	default:
+		v = r.disruptiveTurn(servers)
+	}
+	if why := r.precondition(servers); why != "" && v.Granted {
+		return agent.TurnReply{Why: why, Yield: true}
+	}
+	if v.Halted { // nothing changes until an operator acts
+		v.Ahead = len(servers)
+	}
+	return v
+}
+
+// repairs reports whether the requester is broken, so that its task may be the repair. Other servers that are
+// not ready then do not hold it up. Its safety check still protects etcd's quorum.
+func (r Request) repairs() bool {
+	return r.Task.IsRollout() && !r.Self.Ready && r.Self.For >= YieldAfter
+}
+
+// disruptiveTurn decides whether a server may go out of service.
+func (r Request) disruptiveTurn(servers []Server) agent.TurnReply {
 	if own := r.Self.turn(); r.Task == member.TaskAgent && own != "" && own != r.Task {
 		return agent.TurnReply{Why: fmt.Sprintf("waiting for this server's %s to finish", own), Yield: true}
 	}
 	slots := 1
-	if !r.Self.ControlPlane && !r.NoLedger && (r.Task.IsRollout() || r.Task == member.TaskReboot) {
+	if !r.Self.ControlPlane && !r.NoLedger && r.Task.Traits().Parallel {
 		slots = max(1, r.MaxUnavailable)
 	}
 	var busy, queued, blocked, unavailable tally
@@ -158,10 +200,11 @@ func Decide(r Request, servers []Server) agent.TurnReply {
 			waiting++
 		}
 		switch task := p.turn(); {
-		case p.rolledBack() && r.Task != member.TaskAgent: // a newer agent may be the remedy
-			return agent.TurnReply{Why: p.Name + " rolled back " + p.rolledBackChange() + ", so upkeep is halted on all other servers (see bootstrap status)", Yield: true, Halted: true}
-		case p.Unreachable && p.For >= SkipAfter && !p.ControlPlane && (r.Task == member.TaskAgent || r.Task == member.TaskDefrag):
-			continue // these tasks move no pods, so a lost worker does not matter to them
+		// A newer agent may be the remedy. A rollback on a broken worker says nothing about the change.
+		case p.rolledBack() && r.Task != member.TaskAgent && (p.ControlPlane || !p.broken()):
+			return halted(p)
+		case p.Unreachable && p.For >= SkipAfter && !p.ControlPlane && !r.Task.Traits().MovesPods:
+			continue
 		case task != "":
 			takes := 1
 			if p.ControlPlane || task != r.Task {
@@ -224,6 +267,8 @@ func (t *tally) add(p *Server, weight int) {
 // precedes returns how many slots are reserved for an earlier server that waits.
 func (r Request) precedes(p *Server, slots int) int {
 	switch {
+	case r.repairs() && p.Ready: // it may be waiting for the requester
+		return 0
 	case p.Upkeep.Task != r.Task, r.Task == member.TaskRuntime && p.Upkeep.Deferred: // runtime versions need no order
 		return 0
 	case p.ControlPlane && !r.Self.ControlPlane && r.Task.IsRollout():
@@ -251,8 +296,10 @@ func (r Request) obstacle(p *Server) obstacle {
 	switch {
 	case r.Task == member.TaskAgent:
 		return ignored // agent upgrades have their own order, and must work in a degraded cluster
-	case r.Task == member.TaskDefrag && !p.ControlPlane:
-		return ignored // no pod moves, and etcd must not fill up because of a worker
+	case !p.ControlPlane && !r.Task.Traits().MovesPods:
+		return ignored
+	case r.repairs() && !p.Unreachable && !p.Ready && p.ControlPlane == r.Self.ControlPlane:
+		return ignored
 	case p.ControlPlane && (p.Unreachable || !p.Ready):
 		return blocks
 	case p.Unreachable && !long && (r.NoLedger || !p.Upkeep.Coordinated):
@@ -261,7 +308,7 @@ func (r Request) obstacle(p *Server) obstacle {
 		return ignored
 	case p.Unreachable, !p.Ready:
 		return counts
-	case p.agentWaits(), p.Upkeep.Kubelet == "", r.otherRevision(p), r.upgradesFirst(p):
+	case p.agentWaits(), p.hostWaits(), p.Upkeep.Kubelet == "", r.otherRevision(p), r.upgradesFirst(p):
 		return blocks
 	case r.Task != member.TaskUpgrade, p.Upkeep.Ordered == r.Ordered && p.Upkeep.State != member.UpkeepFetching:
 		return none
@@ -274,14 +321,14 @@ func (r Request) obstacle(p *Server) obstacle {
 // otherRevision reports whether a control plane has another spec than the requester. Its status then
 // says nothing about the requester's change: it may not have tried it yet, or have rolled it back.
 func (r Request) otherRevision(p *Server) bool {
-	return p.ControlPlane && p.Revision != r.Self.Revision && (r.Task == member.TaskConfigure || r.Task == member.TaskRuntime)
+	return p.ControlPlane && p.Spec.Revision != r.Self.Spec.Revision && r.Task.IsRollout()
 }
 
 // upgradesFirst reports whether a reconfiguration must wait for a server's upgrade. The configuration may
 // need the new version, and kubeadm would install published kubelet settings without their trial.
 func (r Request) upgradesFirst(p *Server) bool {
 	return r.Task == member.TaskConfigure && !p.Upkeep.Deferred && (p.ControlPlane || p.Upkeep.State != member.UpkeepFetching) &&
-		(p.Upkeep.Task == member.TaskUpgrade || p.Upkeep.Task == member.TaskRuntime)
+		(p.awaitsUpgrade() || p.Upkeep.Task == member.TaskUpgrade || p.Upkeep.Task == member.TaskRuntime)
 }
 
 // describeObstacle explains why a server is an obstacle.
@@ -297,10 +344,12 @@ func (r Request) describeObstacle(p *Server) string {
 		return "waiting for the agent upgrade on " + p.Name
 	case p.Upkeep.Kubelet == "":
 		return "the agent on " + p.Name + " is not participating in upkeep yet; if it is from an earlier release, pin a newer agent"
+	case p.hostWaits():
+		return "waiting for the host configuration on " + p.Name
 	case r.otherRevision(p):
-		return fmt.Sprintf("%s is on spec revision %d, and this server is on revision %d", p.Name, p.Revision, r.Self.Revision)
+		return fmt.Sprintf("%s is on spec revision %d, and this server is on revision %d", p.Name, p.Spec.Revision, r.Self.Spec.Revision)
 	case r.upgradesFirst(p):
-		return fmt.Sprintf("waiting for the %s on %s", p.Upkeep.Task, p.Name)
+		return fmt.Sprintf("waiting for the %s on %s", cmp.Or(p.Upkeep.Task, member.TaskUpgrade), p.Name)
 	}
 	return fmt.Sprintf("%s has not downloaded %s yet", p.Name, r.Ordered)
 }

@@ -88,6 +88,7 @@ func TestDecide(t *testing.T) {
 		var servers []Server
 		for _, name := range strings.Fields("cp1 w1 w2 w3 w4 w5 w6 w7 w8") {
 			s := Server{Inst: name, Name: name, ControlPlane: name == "cp1", Ready: true, Upkeep: member.UpkeepStatus{Kubelet: "v1", Ordered: "v2", Coordinated: true}}
+			s.Agent.SHA256 = "v2"
 			for _, change := range c.servers[name] {
 				change(&s)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/internal/etcdsize"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
@@ -43,10 +44,10 @@ func (d *defrag) Prepare(context.Context, string) error {
 	return nil
 }
 
-// space covers a copy of the data in use, whose pages etcd fills to 90%.
-func (d *defrag) space(ctx context.Context) (path string, bytes int64) {
+// impact needs space for a copy of the data in use, whose pages etcd fills to 90%.
+func (d *defrag) impact(ctx context.Context) impact {
 	d.refresh(ctx)
-	return layout.EtcdData, d.lastStatus.SizeInUse + d.lastStatus.SizeInUse/8
+	return impact{space: turns.Space{Path: layout.EtcdData, Bytes: d.lastStatus.SizeInUse + d.lastStatus.SizeInUse/8}}
 }
 
 // refresh updates lastStatus and reports whether the member responded. A member does not respond while

@@ -25,8 +25,8 @@ func TestDefragSpace(t *testing.T) {
 	db := &oneDatabase{status: member.EtcdStatus{Size: 2 << 30, SizeInUse: 800 << 20}}
 	d := &defrag{Session: &session.Session{}, etcd: db}
 	for range 2 { // a member that misses an answer needs no less
-		if path, bytes := d.space(t.Context()); path != layout.EtcdData || bytes != 900<<20 {
-			t.Errorf("got %d MiB in %s", bytes>>20, path)
+		if s := d.impact(t.Context()).space; s.Path != layout.EtcdData || s.Bytes != 900<<20 {
+			t.Errorf("got %d MiB in %s", s.Bytes>>20, s.Path)
 		}
 		db.status = member.EtcdStatus{}
 	}

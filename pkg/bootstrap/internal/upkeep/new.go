@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/drain"
+	"github.com/mustermetal/muster/pkg/bootstrap/internal/rollout"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
@@ -20,6 +21,9 @@ type Deps struct {
 	Names        seam.ServerNames
 	Encryption   seam.Encryption
 	Revisions    seam.Revisions
+	Spec         *rollout.SpecState
+	Trials       seam.Trials
+	HostTester   seam.HostTester
 	Health       healthChecker
 	Turns        turns.Components
 	Servers      func(context.Context) []member.Status
@@ -42,6 +46,7 @@ type healthChecker interface {
 // Components are the components of this package.
 type Components struct {
 	Scheduler    *Scheduler          // runs the disruptive tasks
+	HostTrial    *HostTrial          // tries host settings
 	Certificates *CertificateRenewer // renews this server's certificates
 	CAs          *CARenewer          // serves bootstrap rotate ca
 	Snapshots    *Snapshotter        // saves and copies etcd snapshots
@@ -58,10 +63,14 @@ func New(s *session.Session, d Deps) Components {
 		Snapshots:    &Snapshotter{Session: s, store: host.Snapshots, etcd: host.Etcd, quorum: d.Health, server: server, servers: d.Servers},
 		Encryption:   &EncryptionServer{Session: s, encryption: d.Encryption},
 	}
-	configure := &reconfiguration{Session: s, status: status, host: host.Reconfigurer, snapshots: c.Snapshots}
+	c.HostTrial = &HostTrial{
+		Session: s, spec: d.Spec, revisions: d.Revisions, trials: d.Trials, status: status, gate: d.Turns.Gate, server: server, agentOnTrial: d.AgentOnTrial,
+		checks: hostChecks{Session: s, host: d.HostTester, kubernetes: d.Health, probes: d.Turns.Gate.Probes},
+	}
+	configure := &reconfiguration{Session: s, status: status, host: host.Reconfigurer, publisher: host.Publisher, snapshots: c.Snapshots}
 	c.Scheduler = &Scheduler{
 		Session: s, turns: host.Turns, status: status, kubernetes: d.Health, server: server,
-		suspendIPs: d.SuspendIPs, yield: d.Yield, gate: d.Turns.Gate, drainer: drain.New(s, server),
+		suspendIPs: d.SuspendIPs, yield: d.Yield, gate: d.Turns.Gate, drainer: drain.New(s, server), host: c.HostTrial,
 		Tasks: []Task{
 			&kubernetesUpgrade{Session: s, status: status, programs: host.Programs, upgrades: host.Upgrades, snapshots: c.Snapshots, renewer: c.Certificates, configure: configure},
 			configure,

@@ -4,15 +4,13 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/turns"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
-// baseline reports whether the turn will wait for the probes, and for which it will not. Defragmentation
-// cannot affect the data path, and etcd must not fill up because of the network.
+// baseline reports whether the turn will wait for the probes, and for which it will not.
 func (s *Scheduler) baseline(ctx context.Context, t member.Task) (verify bool, exempt string, err error) {
-	if t == member.TaskDefrag || s.gate.Probes.Probe == nil {
+	if !t.Traits().Probed || s.gate.Probes.Probe == nil {
 		return false, "", nil
 	}
 	s.status.setDetail("probing the data path before starting")
@@ -24,21 +22,15 @@ func (s *Scheduler) baseline(ctx context.Context, t member.Task) (verify bool, e
 // keeps the probes from passing.
 func (s *Scheduler) awaitProbes(ctx context.Context, outcome, exempt string) error {
 	s.status.setDetail(outcome + "; probing the data path")
-	for since, cordoned := s.Now(), true; ; {
+	since, cordoned := s.Now(), true
+	return s.await(ctx, outcome, func(ctx context.Context) error {
 		failure := s.gate.Probes.Verify(ctx, since, exempt)
-		if failure == nil || ctx.Err() != nil {
-			return ctx.Err()
-		}
 		if cordoned && turns.IsBackendFailure(failure) {
 			if err := s.uncordon(ctx); err != nil {
-				failure = fmt.Errorf("%w; %w", err, failure)
-			} else {
-				cordoned = false
+				return fmt.Errorf("%w; %w", err, failure)
 			}
+			cordoned = false
 		}
-		s.status.setDetail(outcome + "; " + failure.Error())
-		if err := session.Sleep(ctx, turns.VerifyInterval); err != nil {
-			return err
-		}
-	}
+		return failure
+	})
 }

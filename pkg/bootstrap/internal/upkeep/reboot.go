@@ -31,6 +31,10 @@ const (
 func (*reboot) kind() member.Task                     { return member.TaskReboot }
 func (*reboot) Prepare(context.Context, string) error { return nil }
 
+func (*reboot) impact(context.Context) impact {
+	return impact{space: noEvictions, reboot: true, stopsServices: true}
+}
+
 func (r *reboot) due(context.Context) (string, error) {
 	if r.Cluster.Spec.Upkeep.Reboots != cluster.RebootsRequired || r.Now().Sub(r.lastReboot) < rebootCooldown || r.system.RebootReason() == "" {
 		return "", nil

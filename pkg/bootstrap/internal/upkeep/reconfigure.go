@@ -18,6 +18,7 @@ type reconfiguration struct {
 	*session.Session
 	status    *upkeepStatus
 	host      seam.Reconfigurer // nil disables the task
+	publisher seam.Publisher
 	snapshots *Snapshotter
 	planned   plan.Disruption // cached while this server waits, because planning runs kubeadm
 }
@@ -37,23 +38,27 @@ func (r *reconfiguration) pending() (last plan.Reconfiguration, pending bool, er
 	return last, err == nil && (last.Revision != r.Cluster.ConfigurationRevision || last.Stage != plan.ReconfigureDone), err
 }
 
-// rewound reports whether a restore has brought back older ConfigMaps.
-func (r *reconfiguration) rewound(ctx context.Context, applied int) bool {
-	if applied == 0 || !r.IsControlPlane() {
-		return false
+// republish covers restores that no agent reconciled: manual ones, and those of an earlier release.
+func (r *reconfiguration) republish(ctx context.Context) {
+	if r.publisher == nil || r.Cluster.ConfigurationRevision == 0 || !r.IsControlPlane() {
+		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, session.MaxRetryDelay)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	published, err := r.host.Published(ctx)
-	return err == nil && published < applied
+	if err := r.publisher.Republish(ctx, r.Self.Node); err != nil {
+		r.Log.Debug("comparing kubeadm's ConfigMaps with this control plane", "error", err) // the API server may be down for hours
+	}
 }
 
 func (r *reconfiguration) due(ctx context.Context) (string, error) {
 	last, pending, err := r.pending()
 	switch {
-	case err != nil || !pending && !r.rewound(ctx, last.Revision):
-		r.planned = plan.Disruption{}
+	case err != nil:
 		return "", err
+	case !pending:
+		r.planned = plan.Disruption{}
+		r.republish(ctx)
+		return "", nil
 	case last.Revision == r.Cluster.ConfigurationRevision && last.Stage == plan.ReconfigureRolledBack:
 		r.status.set(ctx, member.TaskConfigure, member.UpkeepRolledBack)
 		return "", fmt.Errorf("%s; apply a corrected or the previous cluster file, or retry with apply --reconfigure", last.Why)
@@ -82,15 +87,14 @@ func (r *reconfiguration) Prepare(ctx context.Context, _ string) (err error) {
 	return nil
 }
 
-func (r *reconfiguration) needsDrain() bool { return r.planned.Drain }
-
-// keepsServing is false after an agent restart, when the plan is not known.
-func (r *reconfiguration) keepsServing() bool { return r.planned.Changes && !r.planned.APIServer }
-
-func (r *reconfiguration) superseded(goal string) bool { return goal != r.goal() }
+// impact needs no disk space, because the configuration may lower the eviction thresholds. After an agent
+// restart the plan is not known, and the API server counts as affected.
+func (r *reconfiguration) impact(context.Context) impact {
+	return impact{drain: r.planned.Drain, keepsServing: r.planned.Changes && !r.planned.APIServer}
+}
 
 func (r *reconfiguration) execute(ctx context.Context, goal string) (string, bool, error) {
-	for started := false; ; started = true {
+	for {
 		last, err := r.host.State()
 		ended := strconv.Itoa(last.Revision) == goal && last.Stage != plan.ReconfigureUpgrading
 		switch {
@@ -100,9 +104,9 @@ func (r *reconfiguration) execute(ctx context.Context, goal string) (string, boo
 			err = r.host.Continue(ctx, r.Self.Node)
 		case ended && last.Stage == plan.ReconfigureRolledBack:
 			return fmt.Sprintf("rolled back the configuration of spec revision %s: %s", goal, last.Why), true, nil
-		case ended && (started || r.superseded(goal) || !r.rewound(ctx, last.Revision)):
+		case ended:
 			return "applied the configuration of spec revision " + goal, false, nil
-		case r.superseded(goal): // the newer configuration must wait for its own turn
+		case goal != r.goal(): // the newer configuration must wait for its own turn
 			return "skipped the configuration of spec revision " + goal + ", which has been replaced", false, nil
 		default:
 			err = r.host.Start(ctx, r.Self.Node)

@@ -84,3 +84,5 @@ func (r *CARenewer) execute(ctx context.Context, certificates string) (string, b
 	err := r.cas.Install(ctx, []byte(certificates), r.IsControlPlane())
 	return "the CAs are valid until " + session.FormatTime(r.cas.End()), false, err
 }
+
+func (*CARenewer) impact(context.Context) impact { return impact{space: noEvictions} }

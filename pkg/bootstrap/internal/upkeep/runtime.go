@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
-	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/member"
 )
 
@@ -19,11 +17,10 @@ const runtimeFetchTimeout = 10 * time.Minute
 // runtimeUpgrade is the task of upgrading the container runtime and, in a separate turn, the pod network.
 type runtimeUpgrade struct {
 	*session.Session
-	status   *upkeepStatus
-	parts    []seam.RuntimeUpgrader
-	fetched  string // the goal that has been downloaded
-	blocked  bool   // the last attempt to get ready failed, so the other tasks go first
-	replaced string // the goal of a turn that began with other pins
+	status  *upkeepStatus
+	parts   []seam.RuntimeUpgrader
+	fetched string // the goal that has been downloaded
+	blocked bool   // the last attempt to get ready failed, so the other tasks go first
 }
 
 // blockedRuntime retries a blocked runtime upgrade when no other task is due.
@@ -43,10 +40,10 @@ func withRuntime(tasks []Task, status *upkeepStatus, host seam.Upkeep) []Task {
 
 func (*runtimeUpgrade) kind() member.Task { return member.TaskRuntime }
 
-// keepsServing is true because the API server's container outlives containerd.
-func (*runtimeUpgrade) keepsServing() bool { return true }
-
-func (u *runtimeUpgrade) superseded(goal string) bool { return goal == u.replaced }
+// impact keeps the API server serving, because its container outlives containerd.
+func (*runtimeUpgrade) impact(context.Context) impact {
+	return impact{space: noEvictions, keepsServing: true}
+}
 
 func (u *runtimeUpgrade) publish(ctx context.Context) {
 	var all []member.Component
@@ -128,18 +125,19 @@ func (u *runtimeUpgrade) Prepare(ctx context.Context, goal string) error {
 	return nil
 }
 
-func (u *runtimeUpgrade) execute(ctx context.Context, goal string) (string, bool, error) {
-	if err := u.Preparation.Await(ctx); err != nil { // it undoes an interrupted attempt
-		return "", false, err
-	}
+// execute keeps host preparation out, which would undo the upgrade as an interrupted one.
+func (u *runtimeUpgrade) execute(ctx context.Context, goal string) (outcome string, failed bool, err error) {
+	err = u.Preparation.Exclude(ctx, func(ctx context.Context) (err error) {
+		outcome, failed, err = u.install(ctx, goal)
+		return err
+	})
+	return outcome, failed, err
+}
+
+func (u *runtimeUpgrade) install(ctx context.Context, goal string) (string, bool, error) {
 	defer u.publish(ctx)
-	u.replaced = ""
 	part, todo, err := u.next(ctx)
 	if err != nil || todo.Target != goal { // the agent restarted after the upgrade, or with other pins
-		// flannel's upgrade follows that of the programs, and does not replace it.
-		if todo.Target != "" && (part == u.parts[0] || strings.HasPrefix(goal, cluster.PodNetworkFlannel)) {
-			u.replaced = goal
-		}
 		return goal + " is no longer pending", false, err
 	}
 	if todo.Failure == "" {

@@ -3,8 +3,12 @@ package upkeep
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/agent"
@@ -30,7 +34,24 @@ type Task interface {
 	// execute is retried until it returns no error, even across a reboot. outcome is a message for the
 	// operator.
 	execute(ctx context.Context, goal string) (outcome string, failed bool, err error)
+	impact(ctx context.Context) impact
 }
+
+// impact is what a task does to this server.
+type impact struct {
+	space turns.Space
+	// drain moves the pods away first. A control plane without workloads is drained only for a reboot,
+	// because that would move only DNS.
+	drain, reboot bool
+	// keepsServing is set if the API server stays up. Its addresses then stay too, because moving them resets
+	// connections.
+	keepsServing bool
+	// stopsServices is set if the server cannot forward Service traffic meanwhile.
+	stopsServices bool
+}
+
+// noEvictions requires only that the kubelet's disk is above its eviction thresholds.
+var noEvictions = turns.Space{Path: layout.KubeletData}
 
 // Intervals of the scheduler loop.
 const (
@@ -51,28 +72,49 @@ type Scheduler struct {
 	suspendIPs func(context.Context) (resume func())
 	yield      func(ctx context.Context, yield bool)
 	gate       *turns.Gate
+	host       *HostTrial
+
+	stalled bool // the begun task only waits, or keeps failing
 }
 
-// Run schedules tasks until ctx is cancelled.
+// Run schedules tasks until ctx is cancelled. It returns rollout.ErrRevised to start a trial of host settings.
 func (s *Scheduler) Run(ctx context.Context) error {
-	for {
-		pause, err := s.reconcile(ctx)
-		if err != nil && ctx.Err() == nil {
+	s.host.scheduling.Store(true)
+	for ctx.Err() == nil {
+		// Any other revision restarts the agent, so every new revision interrupts a download or a pause.
+		step, cancel := s.host.spec.UntilPendingChanges(ctx)
+		pause, err := s.reconcile(ctx, step)
+		if errors.Is(err, rollout.ErrRevised) {
+			cancel()
+			return err
+		}
+		if err != nil && step.Err() == nil {
 			s.status.setDetail(err.Error())
 		}
-		if session.Sleep(ctx, pause) != nil {
-			return nil
-		}
+		_ = session.Sleep(step, pause)
+		cancel()
 	}
+	return nil
 }
 
 // reconcile advances the most urgent task by one step, and returns the delay before the next call. The
 // error explains what this server is waiting for.
-func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
+func (s *Scheduler) reconcile(ctx, interruptible context.Context) (time.Duration, error) {
 	turn, err := s.turns.Load()
-	if err != nil {
+	switch pending, trying := s.host.spec.Pending(); {
+	case trying:
+		return idleInterval, nil
+	case pending.Revision > 0 && (!turn.Begun || s.stalled): // the revision may be what the task is waiting for
+		if turn.Task != "" && !turn.Begun && s.releaseTurn(ctx) != nil {
+			s.Log.Debug("cannot release the claimed turn yet", "task", turn.Task)
+		}
+		pause, err := s.host.step(interruptible, pending)
+		s.stalled = s.stalled && !s.host.halted // the task continues if the revision will not arrive
+		return pause, err
+	case err != nil:
 		return idleInterval, err
 	}
+	s.stalled = false
 	if turn.Task == "" {
 		s.yield(ctx, false)
 		s.liftStaleCordon(ctx)
@@ -84,8 +126,10 @@ func (s *Scheduler) reconcile(ctx context.Context) (time.Duration, error) {
 		if turn.Begun {
 			return BusyInterval, s.finish(ctx, t, turn, func() {})
 		}
-		goal, err := t.due(ctx)
+		goal, err := t.due(interruptible)
 		switch {
+		case interruptible.Err() != nil:
+			return 0, nil
 		case turn.Task != "" && (err != nil || goal != turn.Goal):
 			return BusyInterval, s.releaseTurn(ctx)
 		case err != nil:
@@ -141,7 +185,7 @@ func (s *Scheduler) Approach(ctx context.Context, t Task, turn seam.Turn, claime
 		}
 		return 0, nil
 	}
-	if s.drains(t) {
+	if s.drains(ctx, t) {
 		s.yield(ctx, true) // before the pods of Services with policy Local are evicted
 		switch state, err := s.drainer.Step(ctx, turn.Task); state {
 		case drain.Pending:
@@ -161,7 +205,7 @@ const lockKind = "upkeep"
 // requestTurn reports whether this server may proceed with a task.
 func (s *Scheduler) requestTurn(ctx context.Context, t Task, claimed bool) agent.TurnReply {
 	own := s.Board.Read()
-	if own.Phase != member.Ready {
+	if own.Phase != member.Ready && !s.repairs(t) {
 		return agent.TurnReply{Why: own.Name + " is not ready", Yield: s.Now().Sub(own.Since) >= turns.YieldAfter}
 	}
 	if own.Agent.State != "" && !own.Agent.Deferred && rollout.AgentProblem(own.Agent) == "" {
@@ -174,66 +218,46 @@ func (s *Scheduler) requestTurn(ctx context.Context, t Task, claimed bool) agent
 	if claimed {
 		r.ClaimedFor = s.Now().Sub(own.Upkeep.Since)
 	}
-	v, unsafe := s.gate.Admit(ctx, r, spaceOf(t))
+	v, unsafe := s.gate.Admit(ctx, r, t.impact(ctx).space)
 	if unsafe && !s.IsControlPlane() { // a problem on one control plane should stop the others too
 		s.status.setDeferred(true)
 	}
 	return v
 }
 
-// spaceOf returns the disk space that a task needs. Every task needs the kubelet's disk to be below
-// its eviction thresholds.
-func spaceOf(t Task) turns.SpaceFunc {
-	if s, ok := t.(interface {
-		space(context.Context) (string, int64)
-	}); ok {
-		return s.space
-	}
-	return func(context.Context) (string, int64) { return layout.KubeletData, 0 }
+// repairs reports whether a task may start although the node is not Ready: a setting that passed its trial
+// can still break the node later, and only another rollout can take it back.
+func (s *Scheduler) repairs(t Task) bool {
+	own := s.Board.Read()
+	return t.kind().IsRollout() && own.States().NodeNotReady && s.Now().Sub(own.Since) >= turns.BrokenAfter
 }
 
-func needsDrain(t Task) bool {
-	d, ok := t.(interface{ needsDrain() bool })
-	return ok && d.needsDrain()
-}
-
-// keepsServing reports whether the API server stays up during a task. Its addresses then stay too,
-// because moving them resets connections.
-func keepsServing(t Task) bool {
-	k, ok := t.(interface{ keepsServing() bool })
-	return ok && k.keepsServing()
-}
-
-// superseded reports whether the spec has replaced a goal. The turn must then end even if the probes
-// fail, because the next goal may be the fix.
-func superseded(t Task, goal string) bool {
-	s, ok := t.(interface{ superseded(goal string) bool })
-	return ok && s.superseded(goal)
-}
-
-// drains reports whether the node is drained before a task. Draining a control plane without workloads
-// for an upgrade would only move DNS, and the pods of a single-server cluster have nowhere to go.
-func (s *Scheduler) drains(t Task) bool {
-	carriesPods := !s.IsControlPlane() || s.Cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
-	return !s.server.Alone() && (t.kind() == member.TaskReboot || (t.kind() == member.TaskUpgrade || needsDrain(t)) && carriesPods)
+// drains reports whether the node is drained before a task. The pods of a single-server cluster have nowhere
+// to go, and those of a node that is not Ready would never terminate.
+func (s *Scheduler) drains(ctx context.Context, t Task) bool {
+	i, carriesPods := t.impact(ctx), !s.IsControlPlane() || s.Cluster.Spec.Servers.Workloads == cluster.WorkloadsAll
+	return !s.server.Alone() && !s.repairs(t) && (i.reboot || i.drain && carriesPods)
 }
 
 func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err error) {
-	release := func() {}
+	release, lock := func() {}, session.LockedTask{Kind: lockKind, Text: "this task will start", Waits: plan.WaitsForReady}
+	if s.repairs(t) {
+		turn.Exempt, lock.Waits = turn.Exempt+","+exemptNode, nil
+	}
 	if s.IsControlPlane() {
-		if release, err = s.ControlPlaneLock.Acquire(ctx, session.LockedTask{Kind: lockKind, Text: "this task will start", Waits: plan.WaitsForReady}); err != nil {
+		if release, err = s.ControlPlaneLock.Acquire(ctx, lock); err != nil {
 			return err
 		}
 		defer release()
 	}
-	if err := s.healthy(ctx); err != nil {
+	if err := s.healthy(ctx, turn); err != nil {
 		return err
 	}
 	// Ask again: preparation may have taken half an hour.
 	if v := s.requestTurn(ctx, t, true); !v.Granted {
 		return errors.New(v.Why)
 	}
-	turn.Begun = true
+	turn.Begun, turn.Orders = true, ordersOf(s.Cluster)
 	if err := s.turns.Save(turn); err != nil {
 		return err
 	}
@@ -241,21 +265,29 @@ func (s *Scheduler) begin(ctx context.Context, t Task, turn seam.Turn) (err erro
 	return s.finish(ctx, t, turn, release)
 }
 
-// finish executes a task, and releases the turn once this server is healthy again.
+// ordersOf identifies everything in a spec that starts a rollout.
+func ordersOf(c cluster.Cluster) string {
+	order, _ := plan.UpgradeOf(c)
+	sum := sha256.Sum256(fmt.Append(nil, order.Version, c.ConfigurationRevision, c.Runtime, c.Spec.Agent.SHA256))
+	return hex.EncodeToString(sum[:8])
+}
+
+// finish executes a task, and releases the turn once this server works again. Newer orders end that wait,
+// because they may be the repair, and need the turn.
 func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release func()) error {
 	s.status.set(ctx, turn.Task, member.UpkeepRunning)
-	if s.IsControlPlane() && !keepsServing(t) || turn.Task == member.TaskReboot || turn.Task == member.TaskUpgrade {
+	if i := t.impact(ctx); s.IsControlPlane() && !i.keepsServing || i.stopsServices {
 		s.yield(ctx, true) // until the turn has ended
 	}
 	outcome, failed, err := s.executeWithRetry(ctx, t, turn.Goal, release)
-	steps := []func(context.Context) error{s.healthy}
-	if turn.Verify && !failed && !superseded(t, turn.Goal) { // a rollback halts the rollout anyway, and must be reported at once
-		steps = append(steps, func(ctx context.Context) error { return s.awaitProbes(ctx, outcome, turn.Exempt) })
-	}
-	for _, step := range append(steps, s.releaseTurn) {
-		if err == nil {
-			err = session.Retry(ctx, step, func(err error) { s.status.setDetail(outcome + "; " + err.Error()) })
+	if err == nil && turn.Orders == ordersOf(s.Cluster) {
+		err = s.await(ctx, outcome, func(ctx context.Context) error { return s.healthy(ctx, turn) })
+		if err == nil && turn.Verify && !failed { // a rollback halts the rollout anyway, and must be reported at once
+			err = s.awaitProbes(ctx, outcome, turn.Exempt)
 		}
+	}
+	if err == nil {
+		err = s.await(ctx, outcome, s.releaseTurn)
 	}
 	if err == nil {
 		s.server.Report(ctx, turn.Task, outcome, failed)
@@ -263,37 +295,66 @@ func (s *Scheduler) finish(ctx context.Context, t Task, turn seam.Turn, release 
 	return err
 }
 
+// await retries a step of a begun task. If that takes long, the task counts as stalled, and makes way for
+// host settings. It continues afterwards.
+func (s *Scheduler) await(ctx context.Context, outcome string, step func(context.Context) error) error {
+	var since time.Time // of the first failure
+	return session.Retry(ctx, func(ctx context.Context) error {
+		err := step(ctx)
+		since = cmp.Or(since, time.Now())
+		s.stalled = err != nil && time.Since(since) >= turns.YieldAfter
+		s.status.setStalled(s.stalled)
+		if pending, _ := s.host.spec.Pending(); s.stalled && pending.Revision > 0 {
+			return session.Permanent(err)
+		}
+		return err
+	}, func(err error) { s.status.setDetail(strings.TrimPrefix(outcome+"; "+err.Error(), "; ")) })
+}
+
 // executeWithRetry retries until the task is done. Between attempts a control plane releases the join
 // turn, because it may be waiting for an etcd member whose repair needs that turn.
 func (s *Scheduler) executeWithRetry(ctx context.Context, t Task, goal string, release func()) (outcome string, failed bool, err error) {
-	if s.IsControlPlane() && !keepsServing(t) {
+	if s.IsControlPlane() && !t.impact(ctx).keepsServing {
 		defer s.suspendIPs(ctx)()
 	}
-	for {
+	err = s.await(ctx, "", func(ctx context.Context) (err error) {
+		s.status.setStalled(false)
 		end := s.ControlPlaneLock.Resume(ctx, lockKind)
 		outcome, failed, err = t.execute(ctx, goal)
 		end()
-		if release(); err == nil || ctx.Err() != nil {
-			return outcome, failed, err
+		if release(); err != nil && ctx.Err() == nil {
+			s.status.setDetail(err.Error())
+			s.status.setStalled(s.stalled)
+			_ = session.Sleep(ctx, taskRetryDelay)
 		}
-		s.status.setDetail(err.Error())
-		if err := session.Sleep(ctx, taskRetryDelay); err != nil {
-			return "", false, err
-		}
-	}
+		return err
+	})
+	return outcome, failed, err
 }
+
+// exemptNode in Turn.Exempt means that the node was not Ready before the task.
+const exemptNode = "node"
 
 // healthy returns nil if this node is Ready and, on a control plane, the API server is healthy and all
 // etcd members are voting.
-func (s *Scheduler) healthy(ctx context.Context) error {
-	if node, err := s.kubernetes.NodeState(ctx, s.Self.Node.Name); err != nil || !node.Ready {
-		return cmp.Or(err, errors.New("this node is not Ready; see journalctl -u kubelet"))
+func (s *Scheduler) healthy(ctx context.Context, turn seam.Turn) error {
+	if !slices.Contains(strings.Split(turn.Exempt, ","), exemptNode) {
+		if err := nodeReady(ctx, s.kubernetes, s.Self.Node.Name); err != nil {
+			return err
+		}
 	}
 	if !s.IsControlPlane() {
 		return nil
 	}
 	members, err := s.kubernetes.EtcdMembers(ctx)
 	return cmp.Or(err, plan.AllVote(members), s.kubernetes.Healthy(ctx))
+}
+
+func nodeReady(ctx context.Context, kubernetes healthChecker, name string) error {
+	if node, err := kubernetes.NodeState(ctx, name); err != nil || !node.Ready {
+		return cmp.Or(err, errors.New("this node is not Ready; see journalctl -u kubelet"))
+	}
+	return nil
 }
 
 // releaseTurn uncordons the node and ends the turn.
@@ -312,46 +373,4 @@ func (s *Scheduler) uncordon(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// upkeepStatus publishes this server's upkeep state, on which other servers base their decisions.
-type upkeepStatus struct {
-	*session.Session
-	upgrades seam.Upgrades
-}
-
-// set updates all fields atomically: a reader that saw the ordered version without a task would
-// conclude that this server is already upgraded.
-func (u *upkeepStatus) set(ctx context.Context, t member.Task, state string) {
-	next := member.UpkeepStatus{Task: t, State: state, Coordinated: true}
-	next.Kubelet, next.APIServer, _ = u.upgrades.Versions(ctx) // the upgrade task reports this error
-	if order, ordered := plan.UpgradeOf(u.Cluster); ordered {
-		next.Ordered = order.Version
-	}
-	was := u.Board.Read().Upkeep
-	if t != "" {
-		next.Since = u.Now()
-		if was.Task == t && was.State == state {
-			next.Since, next.Detail, next.Deferred = was.Since, was.Detail, was.Deferred
-		}
-	}
-	if next != was {
-		u.Board.Update(func(s *member.Status) { s.Upkeep = next })
-	}
-}
-
-// setDeferred lets later servers go first while this one cannot start.
-func (u *upkeepStatus) setDeferred(deferred bool) {
-	if deferred != u.Board.Read().Upkeep.Deferred {
-		u.Board.Update(func(s *member.Status) { s.Upkeep.Deferred = deferred })
-	}
-}
-
-// setDetail reports what the task is doing or waiting for.
-func (u *upkeepStatus) setDetail(text string) {
-	was := u.Board.Read().Upkeep
-	u.Board.Update(func(s *member.Status) { s.Upkeep.Detail = text })
-	if !session.EqualIgnoringTimes(was.Detail, text) {
-		u.Log.Info("upkeep", "task", was.Task, "state", was.State, "detail", text)
-	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/seam"
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/session"
 	"github.com/mustermetal/muster/pkg/cluster"
-	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/member"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -29,12 +28,17 @@ type kubernetesUpgrade struct {
 
 func (*kubernetesUpgrade) kind() member.Task { return member.TaskUpgrade }
 
-// space covers the files that kubeadm writes.
-func (u *kubernetesUpgrade) space(context.Context) (path string, bytes int64) {
-	if s, ok := u.upgrades.(interface{ SpaceNeeded() (string, int64) }); ok {
-		return s.SpaceNeeded()
+// spaceEstimator is implemented by Upgrades that know how much kubeadm writes.
+type spaceEstimator interface {
+	SpaceNeeded() (path string, bytes int64)
+}
+
+func (u *kubernetesUpgrade) impact(context.Context) impact {
+	i := impact{space: noEvictions, drain: true, stopsServices: true}
+	if s, ok := u.upgrades.(spaceEstimator); ok {
+		i.space.Path, i.space.Bytes = s.SpaceNeeded()
 	}
-	return layout.KubeletData, 0
+	return i
 }
 
 // MustChange reports whether a binary of version runs must be replaced with the version in the spec.

@@ -73,7 +73,7 @@ var (
 var (
 	resetEmpties = []string{layout.Kubernetes, layout.KubeletData, layout.EtcdData}
 	resetRemoves = []string{
-		layout.Journal, layout.Buried, layout.PKI, layout.Directory, layout.Device, layout.Upgrade, layout.Spec, layout.Versions, layout.KubernetesUpgrade, layout.Configuration,
+		layout.Journal, layout.Buried, layout.PKI, layout.Directory, layout.Device, layout.Upgrade, layout.Spec, layout.Trial, layout.Versions, layout.KubernetesUpgrade, layout.Configuration,
 		layout.Turn, layout.SnapshotWork, layout.Members, layout.Allowlist, layout.RestoreVote, layout.RestoreWork,
 		layout.GoStands, layout.DirectoryPlan, layout.AnnouncePlan, layout.LinkPlan, layout.ServicesWork, layout.InitConfig, layout.JoinConfig, layout.DiscoveryFile,
 		layout.HostRequests, layout.PackageRequests, layout.HostsPlan, layout.BalancerPlan,

@@ -6,7 +6,7 @@ SHELL := /bin/bash
 .ONESHELL:
 .SILENT:
 .DEFAULT_GOAL := help
-.PHONY: help build install dist test fuzz check-race check-scale check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e conformance check-large crash-table fault-table faults image demo demo-down disaster workstation shell bench bench-gossip lint lab go root network preflight sysroot
+.PHONY: help build install dist test fuzz check-race check-scale check-life check-released check-apiserver check-s3 check-packages release-check check-fence check-kubeadm check-pages check-arm64 image-test boot-arm64 e2e conformance check-large crash-table fault-table faults image demo demo-down disaster workstation shell bench bench-gossip lint lab go root network preflight sysroot
 
 ARCH := $(if $(filter aarch64 arm64,$(shell uname -m)),arm64,amd64)
 export MUSTER_CACHE := $(abspath $(or $(MUSTER_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/muster))
@@ -73,6 +73,9 @@ check-race: go ## run the agent's in-memory cluster tests with the race detector
 check-scale: go ## upgrade 100 and 1,000 agents in virtual time, and compare their calls per second
 	MUSTER_SCALE=1 $(PURE) $(QUICK) go test -count=1 -v -timeout 60m -run TestCallsGrowLinearly ./pkg/bootstrap
 
+check-life: go ## simulate a cluster's life with random operations and faults (SEEDS=5000; SEED=1: the first one)
+	GOGC=400 $(PURE) $(QUICK) go test -count=1 -timeout 4h -run '^TestLife$$' ./pkg/bootstrap -seeds $(or $(SEEDS),5000) -seed $(or $(SEED),1)
+
 check-released: build ## check this tree against the programs, files and Go API of every release
 	$(DQLITE)
 	go test -timeout 20m ./test/released 2>&1 | $(UNWARN)
@@ -89,7 +92,7 @@ check-packages: dist ## check the .deb files from make dist with lintian
 	images/check-packages.sh dist
 
 # The image comes first, because tests skip when its programs are missing; then the short ones.
-CHECKS := image lint 'test ALL=1' check-apiserver check-s3 fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale bench-gossip bench \
+CHECKS := image lint 'test ALL=1' check-apiserver check-s3 fuzz check-pages check-arm64 check-kubeadm check-packages 'dist CHECK=1' check-fence check-scale check-life bench-gossip bench \
 	faults 'faults AGENT=race SHORT=1' 'e2e ALL=1' conformance check-large crash-table image-test boot-arm64
 
 release-check: go ## run all long tests (many hours) and print a summary table (CHECKS="fuzz 'test ALL=1'": only these)

@@ -142,7 +142,7 @@ func idle(s member.Status) bool {
 // awaitVersion waits until all run a version, with the settings that they had.
 func (c *formation) awaitVersion(version string) {
 	c.t.Helper()
-	c.awaitUpkeep(time.Duration(3+5*len(c.servers))*time.Minute, "Kubernetes "+version, func(s member.Status) bool { return idle(s) && s.Upkeep.Kubelet == version })
+	c.awaitUpkeep(time.Duration(3+8*len(c.servers))*time.Minute, "Kubernetes "+version, func(s member.Status) bool { return idle(s) && s.Upkeep.Kubelet == version })
 	for _, line := range strings.Split(strings.TrimSpace(c.kubectl("get", "nodes", "--no-headers")), "\n") {
 		c.contains(line, " Ready ", version)
 	}

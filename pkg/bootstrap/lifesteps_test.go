@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"syscall"
+	"testing/synctest"
 	"time"
 
 	"github.com/mustermetal/muster/pkg/bootstrap/internal/apply"
@@ -45,7 +46,10 @@ var operations = []operation{
 	{"rotate", 2, (*life).rotate},
 	{"power loss", 3, fault(func(l *life, s *testServer) func() {
 		l.powerOff(s.name)
-		return func() { l.boot(s.name) }
+		return func() {
+			l.boot(s.name)
+			synctest.Wait() // the next step may power it off again
+		}
 	})},
 	{"partition", 2, fault(func(l *life, s *testServer) func() { return l.raise(&s.partitioned) })},
 	{"full disk", 1, fault(func(l *life, s *testServer) func() { return l.raise(&s.diskFull) })},

@@ -2,6 +2,7 @@ package bootstrap
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,7 @@ func (t *turnsWorld) shown(s member.Status) member.Status {
 // begins fails the test unless a server may begin beside those at work. The caller holds w.mu.
 func (w *world) begins(s *testServer, task member.Task) {
 	t := &w.turns
+	maps.DeleteFunc(t.atWork, func(name string, _ member.Task) bool { return w.named(name).journal[StepLeaving] != "" }) // it abandons its task
 	for name, other := range t.atWork {
 		if len(t.atWork) >= max(1, t.allowed) || other != task || name[0] == 'c' || s.name[0] == 'c' {
 			w.t.Errorf("%s begins its %s while these are at work: %v", s.name, task, t.atWork)

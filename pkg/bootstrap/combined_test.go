@@ -38,6 +38,39 @@ func TestJoinerGetsTheSpecAfterADirectoryOutage(t *testing.T) {
 	})
 }
 
+// The second file has no pins for the version that cp1 is installing, and the upgrade needs three control planes.
+func TestControlPlaneJoinsAfterAReplacedUpgrade(t *testing.T) {
+	inUpkeepAt(t, foundingVersion, func(t *testing.T, w *keptCluster) {
+		w.order("v1.37.1")
+		w.does("upgrade cp1")
+		w.order("v1.37.2")
+		w.powerOff("cp3")
+		w.pass(5 * time.Minute)
+		if _, err := w.server("cp1").Replace(t.Context(), true, "cp3"); err != nil {
+			t.Fatal(err)
+		}
+		w.joiner("cp4", w.named("cp1").caHash()).upkept.version = foundingVersion
+		w.boot("cp4")
+		w.formed(20*time.Minute, "cp4")
+	})
+}
+
+func TestJoiningWorkerIsNotNewerThanASilentControlPlane(t *testing.T) {
+	inUpkeepAt(t, foundingVersion, func(t *testing.T, w *keptCluster) {
+		w.order("v1.37.1")
+		w.await(time.Hour, 2, "upgraded", func(s *testServer) bool { return s.upkept.version == "v1.37.1" })
+		w.powerOff("cp3")
+		w.pass(5 * time.Minute)
+		s := w.joiner("w3", w.named("cp1").caHash())
+		s.upkept.version = foundingVersion
+		w.boot("w3")
+		w.formed(20*time.Minute, "w3")
+		if got := (fakeUpkeep{s}).get().version; got != foundingVersion {
+			t.Errorf("w3 has joined with %s, but cp3 still has %s", got, foundingVersion)
+		}
+	})
+}
+
 func TestProbeGateAdmitsThePreviousVersion(t *testing.T) {
 	inUpkeep(t, func(_ *testing.T, w *keptCluster) {
 		w.turns.faults.set("cp1", func(u upkept) member.Path { return failsIf(u.version == "v1.37.1", member.PathPod) })

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -68,14 +69,19 @@ type VersionInstaller struct {
 func (v *VersionInstaller) Install(ctx context.Context, version string, controlPlane bool) error {
 	own := v.Cluster.Spec.Kubernetes.Version // verified by host preparation, unless there was an upgrade
 	if len(v.Cluster.Programs) > 0 {
+		ordered := own
 		var err error
+		if own, _, err = v.upgrades.Versions(ctx); err != nil {
+			return err
+		}
+		joins := func(with string) bool { return joinVersionProblem(version, with, controlPlane) == "" }
 		if !controlPlane {
-			if version, err = v.oldestAPIServer(ctx, version); err != nil {
+			if version, err = v.oldestAPIServer(ctx, version, own); err != nil {
 				return err
 			}
 		}
-		if own, _, err = v.upgrades.Versions(ctx); err != nil {
-			return err
+		if len(v.Cluster.ProgramsOf(version)) == 0 && !joins(own) && joins(ordered) {
+			version = ordered // it has replaced the pins of a version that a control plane had begun to install
 		}
 		if pins := v.Cluster.ProgramsOf(version); own != version && len(pins) > 0 {
 			waitingFor := fmt.Sprintf("Kubernetes %s (the cluster's version) to be installed in place of %s", version, own)
@@ -90,9 +96,17 @@ func (v *VersionInstaller) Install(ctx context.Context, version string, controlP
 	return nil
 }
 
-func (v *VersionInstaller) oldestAPIServer(ctx context.Context, oldest string) (string, error) {
+// oldestAPIServer assumes that a control plane that reports no version is as old as this server, unless this
+// server would then be too old to join.
+func (v *VersionInstaller) oldestAPIServer(ctx context.Context, oldest, own string) (string, error) {
+	if joinVersionProblem(oldest, own, false) != "" {
+		own = ""
+	}
 	all, err := v.MemberStatuses(ctx)
 	for _, s := range all {
+		if s.Time.IsZero() || s.NodeCA != "" {
+			s.Upkeep.APIServer = cmp.Or(s.Upkeep.APIServer, own)
+		}
 		was, _ := plan.ParseVersion(oldest)
 		if is, known := plan.ParseVersion(s.Upkeep.APIServer); known && s.Role == member.ControlPlane && is.Compare(was) < 0 {
 			oldest = s.Upkeep.APIServer

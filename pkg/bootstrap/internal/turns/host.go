@@ -30,7 +30,6 @@ func (r Request) hostTurn(servers []Server) agent.TurnReply {
 	taken := 0
 	for i := range others {
 		p, takes := &others[i], 1
-		before := hostOrder(p, &r.Self, proven) < 0
 		if p.ControlPlane || p.turn() != "" && p.turn() != member.TaskHost {
 			takes = slots
 		}
@@ -38,14 +37,15 @@ func (r Request) hostTurn(servers []Server) agent.TurnReply {
 		case p.rolledBackHost(r.Revision):
 			return halted(p)
 		case p.occupiesHostTurn(r.Revision):
-			if busy.add(p, takes); before || p.Hold.Task != "" || p.Upkeep.State == member.UpkeepRunning {
+			// All tasks settle simultaneous claims by the same order, or two servers could wait for each other.
+			if busy.add(p, takes); Order(*p, r.Self) < 0 || p.Hold.Task != "" || p.Upkeep.State == member.UpkeepRunning {
 				taken += takes
 			}
 		case p.For < SkipAfter && (p.Unreachable && r.NoLedger || p.ControlPlane && r.Self.ControlPlane && r.Self.Ready && (p.Unreachable || !p.Ready)):
 			absent = p // etcd might lose its quorum, or p might be cut off by its own trial
 		case p.For < SkipAfter && r.Self.Ready && !proven && r.passedOnWorker(p):
 			absent = p // it has yet to come back with the whole revision
-		case before && !r.Claimed && r.queuesForHost(p):
+		case hostOrder(p, &r.Self, proven) < 0 && !r.Claimed && r.queuesForHost(p):
 			queued.add(p, takes)
 		}
 	}

@@ -51,6 +51,11 @@ func (h *history) note(c conditions, announced []netip.Prefix, why causes) {
 		w.Cause, w.Planned = why.of(c, p)
 		h.add(w)
 	}
+	for i, w := range h.last { // a removed address never returns, so status would report it indefinitely
+		if p := netip.PrefixFrom(w.Address, w.Address.BitLen()); w.Returned.IsZero() && !slices.Contains(c.plan.Prefixes, p) {
+			h.last[i].Cause, h.last[i].Planned = why.of(c, p)
+		}
+	}
 	h.preferred = preferred
 }
 

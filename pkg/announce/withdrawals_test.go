@@ -53,6 +53,17 @@ func TestHistory(t *testing.T) {
 	}
 }
 
+// The agent takes a removed address off lo before the speaker has the new plan.
+func TestRemovedAddressIsNotAnOpenFault(t *testing.T) {
+	h := history{log: slog.New(slog.DiscardHandler), preferred: []netip.Prefix{eip}}
+	why := causes{session: func(netip.Addr) string { return "" }}
+	h.note(conditions{plan: plan.Announcement{Prefixes: []netip.Prefix{eip}}, healthy: true}, nil, why)
+	h.note(conditions{healthy: true}, nil, why)
+	if last := h.status().Last; len(last) != 1 || !last[0].Planned || !strings.Contains(last[0].Cause, "cluster file") {
+		t.Errorf("got %+v, want one planned withdrawal", last)
+	}
+}
+
 func TestWithdrawalsThatTheProbeDidNotCause(t *testing.T) {
 	const limit = 20 * time.Second
 	r := startRack(t)

@@ -1,6 +1,8 @@
 package bootstrap
 
 import (
+	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -203,6 +205,30 @@ func TestGoodFileRepairsBrokenServers(t *testing.T) {
 		l.mustApply(undefinedRuntime.undo)
 		if l.pass(20 * time.Minute); l.differences() != nil || l.complaints() != "" {
 			t.Fatal(l.differences(), l.complaints())
+		}
+	})
+}
+
+func TestDryRunNamesWhatATrialCannotContain(t *testing.T) {
+	inTrial(t, func(t *testing.T, l *life) {
+		w1 := netip.PrefixFrom(l.named("w1").address, 32)
+		for want, edit := range map[string]func(*cluster.Network){
+			"spec.network.elasticIPs contains " + w1.Addr().String() + ", the node address of w1": func(n *cluster.Network) {
+				n.ElasticIPs = append(slices.Clone(n.ElasticIPs), cluster.ElasticIP{Address: w1, On: "control-planes", Via: cluster.ViaLink})
+			},
+			`the pool "lan" contains ` + w1.Addr().String(): func(n *cluster.Network) {
+				n.LoadBalancer.Pools = []cluster.Pool{{Name: "lan", Via: cluster.ViaLink, Addresses: []netip.Prefix{w1}}}
+			},
+			"only from 203.0.131.0/24": func(n *cluster.Network) {
+				n.Firewall.APIServerFrom = []netip.Prefix{netip.MustParsePrefix("203.0.131.0/24")}
+			},
+		} {
+			file := l.file
+			edit(&file.Spec.Network)
+			spec, _ := rollout.SpecOf(0, file)
+			if r, err := l.server("cp1").Apply(t.Context(), false, spec.Text, nil); err != nil || !strings.Contains(fmt.Sprint(r.Refused, r.Next), want) {
+				t.Errorf("expected %q, got %q, %q, %v", want, r.Refused, r.Next, err)
+			}
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,7 +98,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 	is.Programs = ProgramsFor(was, is, running.Version, a.Cluster.LockedPrograms())
 	r := reviseConfiguration(now.Revision, number, was, &is)
 	r.Next = membership.ResizeOutcome(rows, is.Spec.Servers.ControlPlanes, a.Fence.Decree().Leader.CAHash)
-	if r.Refused == "" {
+	if r.Refused = cmp.Or(r.Refused, takenAddress(was.Spec.Network, is.Spec.Network, rows)); r.Refused == "" {
 		if r.Refused, err = a.checkPools(ctx, was.Spec.Network, is.Spec.Network); err != nil {
 			return r, err
 		}
@@ -146,6 +147,7 @@ func (a *Applier) Apply(ctx context.Context, yes bool, text string, expected *ui
 		return r, nil
 	}
 	r.Next = append(r.Next, runtimeSteps...)
+	r.Next = append(r.Next, lockoutWarning(was.Spec.Network.Firewall, is.Spec.Network.Firewall)...)
 	r.Next = append(r.Next, firewallWarnings(was.Spec, is.Spec, listed)...)
 	r.Next = append(r.Next, agentUpgradeSteps(was.Spec.Agent, is.Spec.Agent, listed)...)
 	r.Next = append(r.Next, drain.Warnings(ctx, a.planner.kubernetes, is.Spec.Upkeep.Drain, drainedBy(was.Spec, is.Spec, r.Upgrade != nil, rows))...)

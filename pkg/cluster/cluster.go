@@ -296,9 +296,9 @@ type Endpoint struct {
 
 // Containerd extends the containerd configuration that muster generates.
 type Containerd struct {
-	// Extra maps containerd 2 plugin IDs to settings that override muster's. The settings are not
-	// validated. `userdata check` warns about each entry, and suggests replacements for outdated
-	// plugin IDs.
+	// Extra maps containerd 2 plugin IDs to settings that override muster's. `userdata check`
+	// does not validate them: it warns about each entry, and suggests replacements for outdated
+	// plugin IDs. In a running cluster, the servers check them during `apply`.
 	Extra map[string]map[string]any `yaml:"extra,omitempty"`
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/mustermetal/muster/pkg/cluster"
 	"github.com/mustermetal/muster/pkg/durable"
 	"github.com/mustermetal/muster/pkg/host"
+	"github.com/mustermetal/muster/pkg/internal/hostos"
 	"github.com/mustermetal/muster/pkg/layout"
 	"github.com/mustermetal/muster/pkg/plan"
 )
@@ -128,7 +129,7 @@ func hasInterface(all []net.Interface, name string) error {
 		if addresses, _ := i.Addrs(); slices.ContainsFunc(addresses, func(a net.Addr) bool {
 			p, err := netip.ParsePrefix(a.String())
 			return err == nil && p.Addr().IsGlobalUnicast()
-		}) && i.Flags&net.FlagLoopback == 0 {
+		}) && i.Flags&net.FlagLoopback == 0 && !hostos.IsPodInterface(i.Name) {
 			candidates = append(candidates, i.Name)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -213,7 +214,11 @@ func (h *HostTrial) judge(ctx context.Context, trial plan.Trial) (failure error)
 			h.status.setDetail("trying the new settings: " + err.Error())
 		case workingSince.IsZero():
 			workingSince = time.Now()
-			h.status.setDetail("trying the new settings: all checks pass")
+			detail := "trying the new settings: the checks pass"
+			if len(trial.Exempt) > 0 {
+				detail += " (skipped: " + strings.Join(trial.Exempt, ", ") + ")"
+			}
+			h.status.setDetail(detail)
 		case time.Since(workingSince) >= trialSteady:
 			return nil
 		}

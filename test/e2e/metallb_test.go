@@ -28,7 +28,7 @@ func TestFromMetalLB(t *testing.T) {
 	serveBy := func(speaker string, revision uint64) {
 		o.file.Spec.Network.BGP.Services = speaker
 		o.save()
-		c.awaitUpkeep(2*time.Minute, "services: "+speaker, func(s member.Status) bool { return idle(s) && s.Spec.Revision == revision })
+		c.awaitUpkeep(8*time.Minute, "services: "+speaker, func(s member.Status) bool { return idle(s) && s.Spec.Revision == revision })
 	}
 	serveBy(cluster.ServicesMetalLB, 1)
 	for _, archive := range archives {

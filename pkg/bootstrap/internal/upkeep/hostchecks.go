@@ -43,6 +43,7 @@ const (
 	checkStartPod  = "new pods"
 	checkPullImage = "image pulls"
 	checkConflicts = "address conflicts"
+	checkBGP       = "BGP"
 	checkServices  = "Service addresses"
 )
 
@@ -53,7 +54,7 @@ func (c hostChecks) list(next cluster.Spec, exempt []string) []hostCheck {
 		{name: "firewall", run: c.firewall},
 	}
 	all = append(all, c.connections()...)
-	all = append(all, hostCheck{name: "node", run: c.node}, hostCheck{name: "BGP", run: c.bgp},
+	all = append(all, hostCheck{name: "node", run: c.node}, hostCheck{name: checkBGP, run: c.bgp},
 		c.link("link addresses", func(a member.LinkAddress) bool {
 			return a.Service == "" && (a.State == member.LinkNoInterface || a.State == member.LinkUnfit)
 		}),
@@ -77,19 +78,28 @@ func (c hostChecks) list(next cluster.Spec, exempt []string) []hostCheck {
 // baselineTimeout is how long a check may take to pass before a trial.
 const baselineTimeout = time.Minute
 
-// baseline returns the names of the checks that say nothing about the next spec: those that already fail,
-// those that fail by design while it is rolled out, and the expensive ones that it cannot affect.
-func (c hostChecks) baseline(ctx context.Context, next cluster.Spec, exempt []string) []string {
-	if exempt = slices.Clone(exempt); !rollout.ChangesRuntime(c.Cluster.Spec, next) {
-		exempt = append(exempt, checkStartPod, checkPullImage)
+// inapplicable returns the checks that fail by design while the next spec is rolled out, and the expensive
+// ones that it cannot affect.
+func inapplicable(running, next cluster.Spec, controlPlane, hasPeers bool) (names []string) {
+	if !rollout.ChangesRuntime(running, next) {
+		names = append(names, checkStartPod, checkPullImage)
 	}
 	stillBGP := plan.ControlPlaneIPs(next)
-	if slices.ContainsFunc(plan.ControlPlaneIPs(c.Cluster.Spec), func(ip netip.Prefix) bool { return !slices.Contains(stillBGP, ip) }) {
-		exempt = append(exempt, checkConflicts) // the other control planes answer ARP for it until their turns
+	if slices.ContainsFunc(plan.ControlPlaneIPs(running), func(ip netip.Prefix) bool { return !slices.Contains(stillBGP, ip) }) {
+		names = append(names, checkConflicts) // the other control planes answer ARP for it until their turns
 	}
-	if _, holds := plan.HoldsOnLink(c.Cluster.Spec, c.IsControlPlane()); !holds {
-		exempt = append(exempt, checkServices) // not every server has to be in a pool's subnet
+	if _, holds := plan.HoldsOnLink(running, controlPlane); !holds {
+		names = append(names, checkServices) // not every server has to be in a pool's subnet
 	}
+	if running.Network.BGP.Services == cluster.ServicesMetalLB && !hasPeers {
+		names = append(names, checkBGP) // MetalLB keeps this server's sessions until the operator removes it
+	}
+	return names
+}
+
+// baseline adds to exempt the checks that say nothing about the next spec, including those that already fail.
+func (c hostChecks) baseline(ctx context.Context, next cluster.Spec, exempt []string) []string {
+	exempt = slices.Concat(exempt, inapplicable(c.Cluster.Spec, next, c.IsControlPlane(), len(c.Board.Read().Network.Peers) > 0))
 	ctx, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
 	checks := c.list(next, exempt)

@@ -107,8 +107,10 @@ func testShrinks(t *testing.T, c *formation, file string) {
 		})
 		t.Logf("%s has left %s after the apply", s.Name, time.Since(began).Round(100*time.Millisecond))
 		c.gone(s)
-		if s == last && c.status(middle).Phase == member.Left {
-			t.Errorf("%s left before %s", middle.Name, last.Name)
+		if s == last { // the agent of the other may be restarting for the revision
+			if list, _ := readStatus(c.ctx, middle); len(list) == 1 && list[0].Phase == member.Left {
+				t.Errorf("%s left before %s", middle.Name, last.Name)
+			}
 		}
 	}
 	c.awaitHops(5*time.Second, "the routes of those that left to be gone", first)

@@ -210,8 +210,8 @@ func TestReconfigurationLasts(t *testing.T) {
 		o.contains(o.sh(s, "cat /var/lib/kubelet/cpu_manager_state; curl -s --retry 7 --retry-connrefused http://127.0.0.1:10249/configz"), `"static"`, "17m0s")
 	}
 	o.contains(o.sh(o.servers[2], "pgrep -a kube-apiserver"), "--audit-policy-file")
-	if turns := o.kubectl("-n", "kube-system", "get", "configmap", "muster-upkeep", "-o", "yaml"); strings.Count(turns, "reconfiguration.") != 1 {
-		t.Errorf("a server that joined took a turn:\n%s", turns)
+	if turns := o.kubectl("-n", "kube-system", "get", "configmap", "muster-upkeep", "--ignore-not-found", "-o", "yaml"); strings.Contains(turns, "reconfiguration.") {
+		t.Errorf("the restore or a server that joined took a turn:\n%s", turns)
 	}
 }
 

@@ -112,7 +112,7 @@ var linesSince15ca649 = []commandLine{
 	{"userdata plan -f lan/cluster.yaml -o json", 0, true},
 	{"userdata init lan --dir listed --inventory none.csv", 65, false},
 	{"userdata render --with none.yaml", 65, false},
-	{"userdata lock --update --check", 64, false},
+	{"userdata lock -f none.yaml --update --check", 65, false},
 	{"userdata serve -f none.yaml --listen 127.0.0.1:0", 65, false},
 	{"userdata wait -f none.yaml --servers 3 --timeout 1s -o json", 65, false},
 	{"userdata kubeconfig -f none.yaml --user ada --read-only --for 1h --kubeconfig config", 65, false},

@@ -81,7 +81,9 @@ func readsSpecs(t *testing.T, r Release, earlier int) {
 			t.Fatal(err)
 		}
 		revision := cluster.Shared(c)
-		revision.ConfigurationRevision = 1
+		if earlier < 2 { // later releases know the key, and their apply refuses it in a file
+			revision.ConfigurationRevision = 1
+		}
 		spec, err := cluster.MarshalSpec(revision)
 		if err != nil {
 			t.Fatal(err)
